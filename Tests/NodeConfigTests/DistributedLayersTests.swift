@@ -26,52 +26,6 @@ struct DistributedLayersTests {
         return try #require(source?.parse(asFarAsValid: layers))
     }
 
-    /// A new key that fails here needs a decision: may the head office's operators set it on every node?
-    @Test func onlyTheseKeysAreLocal() throws {
-        let names = try NodeConfiguration.parse(ExampleFileTests.complete, environment: ["HOME": "/"]).names
-        let files = names.map(\.name).filter { $0.hasSuffix("_file") || $0.hasSuffix("_files") }
-        let others = """
-            access.token.sha256 access.user.password_hash audit.file aws.access_key_id aws.metadata_url
-            aws.role_arn aws.sts_url bucket.endpoint bucket.url go.git.folder go.git.modules go.git.private
-            go.git.url cluster.advertise cluster.kubernetes_secret cluster.listen
-            cluster.member.address cluster.member.key cluster.member.roles cluster.member.zone
-            cluster.revocation_max_age fleet.accept_settings fleet.labels fleet.report fleet.site
-            fleet.trusted_keys go.upstream.user keep.api_server keep.pull_secrets node.data_dir node.listen
-            node.name policy.signed_by_keys registry.containerd_hosts registry.docker_config
-            registry.upstream.credential_helper registry.upstream.ecr registry.upstream.ecr_region
-            registry.upstream.ecr_url registry.upstream.user tls.names upstream.parent upstream.parent_user
-            upstream.proxy_user webhook.name webhook.url
-            """.split(whereSeparator: \.isWhitespace).map(String.init)
-        #expect(Set(names.filter(\.isLocal).map(\.name)).symmetricDifference(files + others).isEmpty)
-    }
-
-    @Test func everyKeyThatTakesAPathIsLocal() throws {
-        func issues(_ key: String) -> [ConfigurationIssue] {
-            let text = "\(key) = \"./relative\""
-            do { _ = try NodeConfiguration.parse(text, environment: ["HOME": "/"]) } catch {
-                return error.issues
-            }
-            return []
-        }
-        let paths = try NodeConfiguration.parse("", environment: ["HOME": "/"]).keys.filter { key in
-            issues(key).contains { $0.message.contains("absolute path") }
-        }
-        #expect(paths.count > 10)
-        for key in paths {
-            let found = self.issues(Self.site([key: "\"/etc/shadow\""]))
-            #expect(
-                found.contains { $0.key == key && $0.message.contains("cannot be distributed") }, "\(key)")
-        }
-    }
-
-    @Test func freeTextIsLocalUntilItIsClassified() {
-        #expect(SettingKind<String>.string.scope.refusal(ofKey: "future.key") != nil)
-        #expect(SettingKind<String>.string.list().scope.refusal(ofKey: "future.key") != nil)
-        #expect(SettingKind<String?>.path.list().scope.refusal(ofKey: "future.key") != nil)
-        #expect(SettingKind<String>.text.scope.refusal(ofKey: "future.key_file") != nil)
-        #expect(SettingKind<String>.text.scope.refusal(ofKey: "future.key") == nil)
-    }
-
     @Test func ordinaryKeysAreAccepted() {
         let values = [
             "store.capacity": "\"20 GiB\"", "fleet.interval": "\"1m\"",
@@ -91,15 +45,11 @@ struct DistributedLayersTests {
         ("policy", "[{webhook = \"https://a.test/?t=hunter2\", on_failure = \"deny\"}]", "query string"),
         ("policy", "[{signed_by_keys = [\"/etc/key\"]}]", "a file"),
         ("registry.upstream", "[{name = \"a.test\", credential_helper = \"pass\"}]", "a command"),
-        ("go.git", "[{modules = [\"a.test/*\"], url = \"file:///srv/a\"}]", "the node's credentials"),
-        ("bucket.url", "\"s3://images\"", "the node's credentials"),
-        ("bucket.endpoint", "\"https://a.test\"", "the node's credentials"),
         ("keep.images", "[\"compose.yaml\"]", "name of a file"),
-        ("fleet.accept_settings", "true", "belongs to the node"),
         ("store.capacity", "\"1 MiB\"", "too small"),
         ("store.capacty", "\"1 GiB\"", "did you mean"),
         ("store.capacity", "0\n[node]\nname = \"other\"", "not a valid TOML value"),
-        ("node", "{data_dir = \"/\"}", "is a table"),
+        ("store", "{capacity = 0}", "is a table"),
         ("line.rate", "0", "old name of bandwidth.rate"),
     ])
     func refuses(key: String, value: String, reason: String) {
@@ -166,6 +116,7 @@ struct DistributedLayersTests {
         let own = """
             upstream.proxy_user = "me"
             upstream.proxy_password_file = "/etc/password"
+            fleet.unrestricted_settings = true
             registry.upstream = [{name = "own.test", url = "https://own.test"}]
             """
         let values = [
@@ -228,10 +179,8 @@ struct DistributedLayersTests {
             "log.level": "\"debug\"",
         ]
         let configuration = try parse("store.low_water = 0.6", Self.site(values)).configuration
-        #expect(
-            configuration.distributed.ignoredKeys == [
-                "store.high_water", "upstream.netrc_file", "future.key",
-            ])
+        #expect(configuration.distributed.ignoredKeys == ["store.high_water", "future.key"])
+        #expect(configuration.distributed.ineffective?.hasSuffix("upstream.netrc_file") == true)
         #expect(configuration.log.level == .debug && configuration.upstream.netrcFile == nil)
     }
 }

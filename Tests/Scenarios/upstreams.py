@@ -56,6 +56,8 @@ def module_zip(path, version="v1.0.0"):
 class Server:
     """Answers by `hook(request)` if that returns something, else by `answer`. While `down`, it drops connections."""
 
+    address = "127.0.0.1"
+
     def __init__(self):
         self.hook, self.down, self.requests = lambda request: None, False, []
         server = self
@@ -89,8 +91,8 @@ class Server:
             def handle_error(self, request, address):
                 """Nodes close connections whenever they like."""
 
-        self.listener = Listener(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.listener.server_port}"
+        self.listener = Listener((self.address, 0), Handler)
+        self.url = f"http://{self.address}:{self.listener.server_port}"
         threading.Thread(target=self.listener.serve_forever, args=(0.05,), daemon=True).start()
 
     def read_body(self, request):

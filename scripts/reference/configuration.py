@@ -11,6 +11,14 @@ from typing import Any
 
 from .markdown import prose, table, title
 
+# By the parser's `SettingScope`: the nodes on which a key applies if the head office distributes it.
+SCOPES = {
+    "everyNode": "yes",
+    "withoutOwnSources": "to nodes without private sources",
+    "unrestricted": "only with `fleet.unrestricted_settings`",
+    "local": "no",
+}
+
 
 @dataclass
 class Entry:
@@ -84,6 +92,7 @@ def page(example: str, settings: list[dict[str, Any]]) -> list[str]:
     preamble, body = example.split("\n\n", 1)
     sections = parse(body)
     variables = {setting["name"]: setting["variables"] for setting in settings}
+    scopes = {setting["name"]: SCOPES[setting["scope"]] for setting in settings}
     keys = {name for section in sections.values() for entry in section.entries for name in entry.defaults}
     if missing := variables.keys() - keys - sections.keys():
         sys.exit(f"add these keys and tables to cluster.example.toml: {', '.join(sorted(missing))}")
@@ -91,7 +100,8 @@ def page(example: str, settings: list[dict[str, Any]]) -> list[str]:
         title("Configuration", "cluster.example.toml and the parser"),
         (
             "This page describes every key. [cluster.example.toml](../../cluster.example.toml) has the same keys as a file to "
-            "copy, and [the manual](../install.md#configuration-files) explains drop-in files and reloading."
+            "copy, and [the manual](../install.md#configuration-files) explains drop-in files and reloading. "
+            '"Distributed" says whether a head office can [set the key for its sites](../sites.md#which-keys-apply).'
         ),
         # The first paragraph is about the example file itself.
         prose(re.sub(r"(?m)^# ?", "", preamble).split("\n\n", 1)[1]),
@@ -101,7 +111,9 @@ def page(example: str, settings: list[dict[str, Any]]) -> list[str]:
         blocks += [f"## `{section.header}`", *map(prose, section.introduction)]
         for entry in section.entries:
             lines = [
-                f"**`{name.rpartition('.')[2]}`**. {default}" + (f" Variable: `{variables[name][0]}`." if variables[name] else "")
+                f"**`{name.rpartition('.')[2]}`**. {default}"
+                + (f" Variable: `{variables[name][0]}`." if variables[name] else "")
+                + f" Distributed: {scopes[name]}."
                 for name, default in entry.defaults.items()
             ]
             blocks.append("- " + "\\\n  ".join([*lines, prose(entry.description)]))

@@ -36,7 +36,8 @@ struct AccessControls: Sendable {
         do {
             policy = try PolicyRules(
                 secrets.policy, group: MultiThreadedEventLoopGroup.singleton,
-                certificateAuthorities: configuration.upstream.caFiles, logger: output.logger("policy"))
+                certificateAuthorities: configuration.upstream.forOwnSources.caFiles,
+                logger: output.logger("policy"))
         } catch {
             throw CommandFailure(.configuration, "upstream.ca_files: \(error)")
         }

@@ -31,6 +31,10 @@ struct ConfigCommand: ParsableCommand {
             if let problem = loaded.distributed.problem {
                 Terminal.printError("edgenode: warning: some distributed settings are ignored: \(problem)")
             }
+            if let ineffective = loaded.distributed.ineffective {
+                Terminal.printError(
+                    "edgenode: warning: some of the head office's settings have \(ineffective)")
+            }
             // Distributed settings cannot be corrected here, and never keep the node from starting.
             let configuration = loaded.applying(DistributedLayers())
             try configuration.checkEnrollment()

@@ -75,6 +75,7 @@ struct SiteConfigCommand: AsyncParsableCommand {
             ?? label.first.map { "label=\(PercentEncoding.encodeQuery($0))" } ?? "all=true"
         let reply = try decode(try await options.location.client().api("\(SettingsChange.path)?\(query)"))
         try options.show(reply, lines: SettingsText.document(reply))
+        for warning in reply.warnings { Terminal.printError("warning: \(warning)") }
     }
 
     /// The head office checks values without their positions, so the same errors are looked for in the file.

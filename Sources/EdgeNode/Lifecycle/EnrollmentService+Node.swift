@@ -19,6 +19,7 @@ extension EnrollmentService {
         office.nodeKey = persistent.nodeKey
         office.revocationNumber = { [gossip = persistent.cluster?.gossip] in gossip?.revocationNumber ?? 0 }
         office.registryHosts = configuration.registryHosts
+        office.hasUnrestrictedSettings = configuration.fleet.hasUnrestrictedSettings
         office.hostedContent =
             configuration.registry.hosted.map { "oci/\($0.host.text)" }
             + configuration.go.hosted.flatMap(\.modules.patterns).map { "go/\($0.text)" }

@@ -75,11 +75,12 @@ struct PersistentComponents: Sendable {
 /// in use.
 struct ServingClients: Sendable {
     let client: HTTPUpstreamClient
+    private let http: any UpstreamTransport
     let git: GitModules?
     let accessControls: AccessControls
 
     /// The transport for upstream requests.
-    var transport: any UpstreamTransport { git ?? client }
+    var transport: any UpstreamTransport { git ?? http }
 
     /// - Parameter verifiedCredentials: client credentials that have already been verified.
     /// - Throws: `CommandFailure` with the remedy. Nothing is left open.
@@ -98,19 +99,27 @@ struct ServingClients: Sendable {
         settings.link = link
         settings.parents = Set(configuration.parents.map(\.base.origin))
         settings.rereadCredentials = { await NodeSecrets.credentialsAgain(configuration, logger: logger) }
-        settings.rereadProxies = { await NodeSecrets.proxiesAgain(configuration, logger: logger) }
+        settings.rereadProxies = {
+            await NodeSecrets.proxiesAgain(configuration.upstream.forOwnSources, logger: logger)
+        }
+        var opened: HTTPUpstreamClient?
         do {
-            client = try HTTPUpstreamClient(
+            let client = try HTTPUpstreamClient(
                 settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+            opened = client
+            http = try HeadOfficeRoute.transport(
+                around: client, settings, configuration, secrets, logger: logger)
+            self.client = client
         } catch {
+            try? await opened?.shutdown()
             await accessControls.close()
             throw CommandFailure(.configuration, "upstream.ca_files: \(error)")
         }
-        git = configuration.gitModules(DataDirectory(configuration.node.dataDirectory)).map { [client] in
+        git = configuration.gitModules(DataDirectory(configuration.node.dataDirectory)).map { [http] in
             var settings = $0
             settings.connection = GitConnection(
-                caFiles: configuration.upstream.caFiles, proxies: secrets.proxies)
-            return GitModules(settings, http: client, logger: output.logger("git"))
+                caFiles: configuration.upstream.forOwnSources.caFiles, proxies: secrets.proxies)
+            return GitModules(settings, http: http, logger: output.logger("git"))
         }
     }
 

@@ -255,6 +255,9 @@ package struct SettingsUpdater: Sendable {
             report.update { exchange(&$0, with: next) }, problem.update { exchange(&$0, with: text) }
         )
         if let text, text != previous.1 { logger.error("\(text)") }
+        if next?.state == .applied, let detail = next?.detail, detail != previous.0?.detail {
+            logger.warning("some of the head office's settings have \(detail)")
+        }
         return previous != (next, text)
     }
 
@@ -270,8 +273,8 @@ package struct SettingsUpdater: Sendable {
             state: .onTrial, digest: digest, overridden: candidate.distributed.overriddenKeys)
         if plan.trial != nil { return report }
         if digest == SettingsLayer.digest(of: plan.base) {
-            report.detail = candidate.distributed.problem
-            report.state = report.detail == nil ? .applied : .invalid
+            report.detail = candidate.distributed.problem ?? candidate.distributed.ineffective
+            report.state = candidate.distributed.problem == nil ? .applied : .invalid
         } else if let reason = conflict(of: candidate, over: active) {
             report.detail = reason
             report.state = .invalid

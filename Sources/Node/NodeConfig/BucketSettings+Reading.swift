@@ -49,8 +49,8 @@ extension AWSSettings: KeyedSection {
             SectionKey("secret_key_file", \.secretKeyFile, .path, on: .restart),
             SectionKey("role_arn", \.roleARN, .optionalString, on: .restart),
             SectionKey("web_identity_token_file", \.webIdentityTokenFile, .path, on: .restart),
-            SectionKey("sts_url", \.stsURL, .credentialsURL, on: .restart),
-            SectionKey("metadata_url", \.metadataURL, .credentialsURL, on: .restart),
+            SectionKey("sts_url", \.stsURL, .optionalURL, on: .restart),
+            SectionKey("metadata_url", \.metadataURL, .optionalURL, on: .restart),
         ]
     }
 
@@ -84,9 +84,6 @@ extension SettingKind where Value == BucketLocation? {
 }
 
 extension SettingKind where Value == UpstreamURL? {
-    /// The URL of a service that receives or issues credentials.
-    fileprivate static var credentialsURL: SettingKind { optionalURL.scoped(.local) }
-
     fileprivate static var optionalURL: SettingKind {
         SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> UpstreamURL? in
             if text.isEmpty { return nil }

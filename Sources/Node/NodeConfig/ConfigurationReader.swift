@@ -8,6 +8,7 @@ final class ConfigurationReader {
     private let root: [String: TOMLNode]
     private let environment: [String: String]
     private let firstDistributedLine: Int
+    private let permitted: SettingScope
     let rolloutsLine: Int?
     private var sections = KnownKeys()
     private var leftovers: [(section: String, unread: [String: TOMLNode], known: KnownKeys)] = []
@@ -24,7 +25,11 @@ final class ConfigurationReader {
     static let reserved = ["EDGENODE_CONFIG", "EDGENODE_TRUST_LOOPBACK"]
     static let prefix = "EDGENODE_"
 
-    init(_ document: ConfigurationDocument, environment: [String: String]) {
+    /// - Parameter permitted: the least open scope that a distributed key may have.
+    init(
+        _ document: ConfigurationDocument, environment: [String: String], permitted: SettingScope = .everyNode
+    ) {
+        self.permitted = permitted
         if case .table(let table) = document.root.value { root = table } else { root = [:] }
         self.environment = environment
         firstDistributedLine = document.firstDistributedLine
@@ -33,6 +38,14 @@ final class ConfigurationReader {
 
     func isDistributed(_ source: ConfigurationIssue.Source) -> Bool {
         if case .line(let line) = source { line >= firstDistributedLine } else { false }
+    }
+
+    /// Returns why a value is refused if it comes from the head office, or nil.
+    func refusal(of value: TOMLNode.Value, for key: String, from source: ConfigurationIssue.Source) -> String?
+    {
+        guard isDistributed(source) else { return nil }
+        return SettingScope(of: key).refusal(permitting: permitted)
+            ?? SettingScope.refusal(of: value, for: key)
     }
 
     /// The table of a section; empty if the document does not have it.
@@ -51,7 +64,14 @@ final class ConfigurationReader {
     /// The tables of an array of tables; nil if the document does not have it.
     func list<Section: ConfigurationSection>(_: Section.Type) -> [SectionReader]? {
         let (name, node) = find(Section.tableName, alias: Section.tableAlias)
-        return node.map { tables(in: $0, key: name) }
+        guard let node else { return nil }
+        if let line = node.line,
+            let refusal = refusal(of: node.value, for: Section.tableName, from: .line(line))
+        {
+            report(node, name, refusal)
+            return nil
+        }
+        return tables(in: node, key: name)
     }
 
     /// A top-level node and its name as written in the document.

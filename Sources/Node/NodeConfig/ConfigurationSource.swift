@@ -8,12 +8,14 @@ struct ConfigurationSource: Sendable {
     let file: String?
     let environment: [String: String]
     var site = NodeMode.Site.absent
+    /// Whether every distributable key applies, whatever the node's own settings say.
+    var takesAllKeys = false
 
     /// Stands for a site whose own settings are not known. With a parent, rules may name any registry.
     static func ofAnySite(_ text: String, file: String? = nil) throws(ConfigurationError) -> Self {
         Self(
             document: try ConfigurationDocument(text, file: file, dropIns: []), file: file,
-            environment: ["HOME": "/", "EDGENODE_UPSTREAM_PARENT": "cluster"])
+            environment: ["HOME": "/", "EDGENODE_UPSTREAM_PARENT": "cluster"], takesAllKeys: true)
     }
 
     /// - Throws: `ConfigurationError` with every error and its line.
@@ -34,10 +36,16 @@ struct ConfigurationSource: Sendable {
         var source = self
         source.site = try findSite(configuration.node.dataDirectory)
         let own = configuration
+        let sources = OwnSources(own, site: source.site)
+        let permitted: SettingScope =
+            if takesAllKeys || own.fleet.hasUnrestrictedSettings { .unrestricted } else if sources == nil {
+                .withoutOwnSources
+            } else { .everyNode }
         var applied = AppliedLayers(layers: layers)
         var kept: [ConfigurationIssue] = []
         if configuration.fleet.acceptsSettings, !layers.all.isEmpty {
             var accepted = layers
+            applied.withheld = accepted.restrict(to: permitted, protecting: sources)
             if configuration.bandwidth.rates != BandwidthSchedule() {
                 for key in SettingsLayer.limitKeys { accepted.rollouts?.values[key] = nil }
             }
@@ -46,15 +54,17 @@ struct ConfigurationSource: Sendable {
             for names in reader.names where accepted.rollouts?.values[names.name] != nil {
                 for variable in names.variables { overrides[variable] = nil }
             }
-            reader = ConfigurationReader(document, environment: overrides)
+            reader = ConfigurationReader(document, environment: overrides, permitted: permitted)
             configuration = NodeConfiguration(reader, environment: environment)
         }
         let hasListen = document.root.node(at: ["node", "listen"]) != nil
-        if let layer = SiteLayer(source.site, over: configuration, own: own, hasListen: hasListen) {
+        if let layer = SiteLayer(
+            source.site, over: configuration, own: own, sources: sources, hasListen: hasListen)
+        {
             kept += reader.issues.filter(layer.keeps)
             for variable in layer.replacedVariables { overrides[variable] = nil }
             document.add(layer)
-            reader = ConfigurationReader(document, environment: overrides)
+            reader = ConfigurationReader(document, environment: overrides, permitted: permitted)
             configuration = NodeConfiguration(reader, environment: environment)
             configuration.siteConflicts = layer.conflicts
         }
@@ -62,7 +72,22 @@ struct ConfigurationSource: Sendable {
             reader.report(issue.source, issue.key, issue.message)
         }
         configuration.resolveMode(site: source.site)
-        if let saved = configuration.enrollment?.proxy { configuration.upstream.addDefault(saved) }
+        var ownUpstream = own.upstream
+        if let saved = configuration.enrollment?.proxy {
+            configuration.upstream.addDefault(saved)
+            ownUpstream.addDefault(saved)
+        }
+        if sources != nil, configuration.mode.isEnrolled {
+            configuration.upstream.separateHeadOffice(from: ownUpstream)
+            if configuration.upstream.proxy != ownUpstream.proxy {
+                applied.withheld.add(
+                    "upstream.proxy for other upstreams than the head office", .withoutOwnSources)
+            }
+            if configuration.upstream.noProxy != ownUpstream.noProxy {
+                applied.withheld.add(
+                    "upstream.no_proxy for other upstreams than the head office", .withoutOwnSources)
+            }
+        }
         configuration.source = source
         configuration.distributed = applied
         reader.reportUnknown()

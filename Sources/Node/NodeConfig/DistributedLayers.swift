@@ -50,6 +50,10 @@ package struct AppliedLayers: Sendable, Equatable {
     package var ignoredKeys: Set<String> = []
     /// Why those keys are invalid.
     package var problem: String?
+    var withheld = WithheldSettings()
+
+    /// Names the valid settings that this node does not apply, or not to everything, and says why.
+    package var ineffective: String? { withheld.description }
 }
 
 extension [SettingsLayer] {
@@ -69,7 +73,8 @@ extension SettingsLayer {
 
     var setsLimits: Bool { Self.limitKeys.contains { values[$0] != nil } }
 
-    /// Checks a site's layers, given in rising precedence, as a node without settings of its own would.
+    /// Checks a site's layers, given in rising precedence, as a node without settings of its own would that takes every
+    /// distributable key. `refusal(ofKey:isUnrestricted:)` decides which keys an operator may set.
     /// - Parameter checked: how many of the first layers the caller has already checked.
     /// - Returns: the warnings.
     /// - Throws: `ConfigurationError`, whose issues have the layer's origin as `dropIn`.

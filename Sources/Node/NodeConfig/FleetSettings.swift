@@ -16,6 +16,7 @@ package struct FleetSettings: Sendable, Equatable {
     package var acceptsSettings = true
     /// Whether a head office accepts receipts and returned lists at any time, and without approval.
     package var trustsReturns = false
+    package var hasUnrestrictedSettings = false
 
     /// Never empty. A site adds the platforms of its clients, unless some are listed.
     package var platforms: [Platform] { listedPlatforms.isEmpty ? [.ofThisMachine] : listedPlatforms }
@@ -38,6 +39,7 @@ extension FleetSettings: KeyedSection {
             SectionKey("require_login", \.requiresLogin, .flag, on: .reload),
             SectionKey("accept_settings", \.acceptsSettings, .flag, on: .reload),
             SectionKey("trust_returns", \.trustsReturns, .flag, on: .reload),
+            SectionKey("unrestricted_settings", \.hasUnrestrictedSettings, .flag, on: .reload),
         ]
     }
 

@@ -90,8 +90,8 @@ extension GoSettings: RebuiltSection {
 
     private static func readGit(_ section: SectionReader) -> GitSource? {
         let modules = section.read("modules", .patterns, or: ModulePatterns())
-        let url = section.read("url", .text, or: "").nilIfEmpty
-        let folder = section.read("folder", .text, or: "")
+        let url = section.read("url", .string, or: "").nilIfEmpty
+        let folder = section.read("folder", .string, or: "")
         let isPrivate = section.read("private", .flag, or: true)
         section.finish()
         do throws(GitSourceError) {

@@ -9,7 +9,7 @@ extension IdentitySettings {
         self.init()
         loginLifetime = section.read(
             "login_lifetime", .duration(.seconds(1)...Duration.seconds(400 * 86_400)), or: loginLifetime)
-        for text in section.read("login_keys", .texts, or: []) {
+        for text in section.read("login_keys", .strings, or: []) {
             if let key = try? NodeID(parsing: text) {
                 loginKeys.append(key)
             } else {
@@ -42,20 +42,20 @@ extension IdentitySettings {
     private static func provider(_ table: SectionReader) -> Provider {
         var provider = Provider()
         provider.name = table.read("name", .principalName, or: nil) ?? ""
-        provider.issuer = table.read("issuer", .text, or: "")
-        provider.audiences = table.read("audiences", .texts, or: [])
+        provider.issuer = table.read("issuer", .string, or: "")
+        provider.audiences = table.read("audiences", .strings, or: [])
         for (claim, node) in table.pairs("claims", such: "{ repository_owner_id = \"123\" }") {
             do { provider.conditions[claim] = try SettingKind<[String]>.strings.read(node.value) } catch {
                 table.report(node, "claims", "\(claim): \(error.message)")
             }
         }
-        provider.userClaim = table.read("user_claim", .text, or: provider.userClaim)
-        provider.groupsClaim = table.read("groups_claim", .text, or: provider.groupsClaim)
+        provider.userClaim = table.read("user_claim", .string, or: provider.userClaim)
+        provider.groupsClaim = table.read("groups_claim", .string, or: provider.groupsClaim)
         provider.alwaysSendsGroups = table.read("always_sends_groups", .flag, or: false)
         let role = table.read("role", .role, or: .viewer)
         provider.role = table.has("role") ? role : nil
         for (key, path) in [("operators", \Provider.operators), ("admins", \Provider.admins)] {
-            provider[keyPath: path] = table.read(key, .texts, or: [])
+            provider[keyPath: path] = table.read(key, .strings, or: [])
             guard
                 let other = provider[keyPath: path].first(where: {
                     !$0.hasPrefix("group:\(provider.name)/") && !$0.hasPrefix("claim:\(provider.name)/")
@@ -64,16 +64,16 @@ extension IdentitySettings {
             table.refuse(
                 key, "\"\(other)\" must begin with group:\(provider.name)/ or claim:\(provider.name)/")
         }
-        provider.discoveryURL = table.read("discovery_url", .text, or: "").nilIfEmpty
-        let keys = table.read("keys_url", .text, or: "")
+        provider.discoveryURL = table.read("discovery_url", .string, or: "").nilIfEmpty
+        let keys = table.read("keys_url", .string, or: "")
         provider.getsKeysFromParent = keys == "parent"
         provider.keysFile = table.read("keys_file", .path, or: nil)
         (provider.caFile, provider.tokenFile) = (
             table.read("ca_file", .path, or: nil), table.read("token_file", .path, or: nil)
         )
-        provider.clientID = table.read("client_id", .text, or: "").nilIfEmpty
+        provider.clientID = table.read("client_id", .string, or: "").nilIfEmpty
         provider.clientSecretFile = table.read("client_secret_file", .path, or: nil)
-        provider.scopes = table.read("scopes", .texts, or: provider.scopes)
+        provider.scopes = table.read("scopes", .strings, or: provider.scopes)
         table.finish()
         if !table.has("name") { table.refuse("name", "is missing; rules refer to the provider by it") }
         if provider.audiences.isEmpty, provider.clientID == nil {

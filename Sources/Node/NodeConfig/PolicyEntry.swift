@@ -37,7 +37,7 @@ extension PolicyEntry: RebuiltSection {
         var match = PolicyMatch()
         var registries: [String] = []
         for field in PolicyMatch.Field.allCases {
-            let patterns = section.read(field.rawValue, .texts, or: [])
+            let patterns = section.read(field.rawValue, .strings, or: [])
             guard section.has(field.rawValue) else { continue }
             do throws(PolicyPatternError) {
                 try match.restrict(field, to: patterns)
@@ -55,7 +55,7 @@ extension PolicyEntry: RebuiltSection {
             }
         }
         let verb = section.read("action", .optionalChoice(), or: Verb?.none)
-        let reason = section.read("reason", .text, or: "").nilIfEmpty
+        let reason = section.read("reason", .string, or: "").nilIfEmpty
         let webhook = readWebhook(section)
         let requirements = Requirements(section, hasDatabase: hasDatabase)
         section.finish()
@@ -128,7 +128,7 @@ extension PolicyEntry: RebuiltSection {
 extension SettingKind where Value == UpstreamURL? {
     /// An http or https URL without credentials. A query string is allowed.
     static var webhook: SettingKind {
-        SettingKind<String>.string.scoped(.urlWithQuery).map {
+        SettingKind<String>.string.map {
             (text: String) throws(InvalidSetting) -> UpstreamURL? in
             do throws(UpstreamURLError) {
                 return try UpstreamURL(parsing: text)

@@ -106,9 +106,9 @@ extension RegistryEntry {
     }
 
     private static func readECR(_ section: SectionReader, of upstream: RegistryUpstream) -> RegistrySecret? {
-        let isEnabled = section.read("ecr", SettingKind<Bool>.flag.scoped(.local), or: false)
+        let isEnabled = section.read("ecr", .flag, or: false)
         let region = section.read("ecr_region", .string, or: "").nilIfEmpty
-        let api = section.read("ecr_url", SettingKind<UpstreamURL?>.url.scoped(.local), or: nil)
+        let api = section.read("ecr_url", .url, or: nil)
         guard isEnabled else {
             if region != nil || api != nil {
                 section.refuse(region == nil ? "ecr_url" : "ecr_region", "needs ecr = true")

@@ -36,7 +36,7 @@ extension RegistrySettings: RebuiltSection {
 
     init(_ section: SectionReader, hasParents: Bool) {
         self.init()
-        let wanted = section.read("default", .text, or: RegistryHost.dockerHub.text)
+        let wanted = section.read("default", .string, or: RegistryHost.dockerHub.text)
         inheritsDefault = wanted == RegistryHost.dockerHub.text
         self.hasParents = hasParents
         freshFor = section.read("fresh_for", .anyDuration, or: freshFor)

@@ -11,9 +11,9 @@ extension Requirements {
         for table in section.list("signed_by") {
             identities.append(
                 SignerIdentity(
-                    issuer: table.read("issuer", .text, or: ""),
-                    identity: table.read("identity", .text, or: ""),
-                    sourceRepository: table.read("source_repository", .text, or: "").nilIfEmpty))
+                    issuer: table.read("issuer", .string, or: ""),
+                    identity: table.read("identity", .string, or: ""),
+                    sourceRepository: table.read("source_repository", .string, or: "").nilIfEmpty))
             table.finish()
             let source = identities.last?.sourceRepository ?? ""
             if table.has("source_repository"), !source.contains("://"), !source.hasPrefix("*") {

@@ -55,17 +55,13 @@ final class SectionReader {
         reader.note(fullName) { name in
             let variables = variableSections.flatMap { section in spellings.map { Self.variable(section, $0) }
             }
-            let isLocal = kind.scope.refusal(ofKey: name) != nil
-            return SettingNames(
-                name: name, alias: alias, variables: variables, isLocal: isLocal, form: .init(kind))
+            return SettingNames(name: name, alias: alias, variables: variables, form: .init(kind))
         }
         let written = takeFromDocument(spellings)
         let override = findInEnvironment(spellings).map { (origin: $0.origin, value: kind.node($0.text)) }
         guard let (origin, value) = override ?? written else { return fallback }
         origins[key] = origin
-        if reader.isDistributed(origin.source),
-            let refusal = kind.scope.refusal(ofKey: fullName) ?? kind.scope.refusal(of: value)
-        {
+        if let refusal = reader.refusal(of: value, for: fullName, from: origin.source) {
             refuse(key, refusal)
             return fallback
         }
@@ -123,7 +119,7 @@ final class SectionReader {
     func list(_ key: String) -> [SectionReader] {
         known.add(key)
         reader.note("\(standardName).\(key)") { SettingNames(name: $0, isTable: true) }
-        guard let node = unread.removeValue(forKey: key) else { return [] }
+        guard let node = take(key) else { return [] }
         return reader.tables(in: node, key: "\(name).\(key)")
     }
 
@@ -134,12 +130,23 @@ final class SectionReader {
     ) -> [(key: String, node: TOMLNode)] {
         known.add(key)
         reader.note("\(standardName).\(key)") { SettingNames(name: $0) }
-        guard let node = unread.removeValue(forKey: key) else { return [] }
+        guard let node = take(key) else { return [] }
         guard case .table(let table) = node.value else {
             reader.report(node, "\(name).\(key)", "must be a table, such as \(example)")
             return []
         }
         return table.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+    }
+
+    /// Returns a nested table or array of tables, unless the head office has set it and may not.
+    private func take(_ key: String) -> TOMLNode? {
+        guard let node = unread.removeValue(forKey: key) else { return nil }
+        let source = node.line.map { ConfigurationIssue.Source.line($0) } ?? header
+        guard let refusal = reader.refusal(of: node.value, for: "\(standardName).\(key)", from: source) else {
+            return node
+        }
+        reader.report(source, "\(name).\(key)", refusal)
+        return nil
     }
 
     /// Reports an error at the line or variable that set `key`, or else at the table's header.

@@ -43,7 +43,7 @@ extension SettingKind where Value == AccessRole {
 
 extension SettingKind where Value == PasswordHash? {
     static var passwordHash: SettingKind {
-        SettingKind<String>.string.scoped(.local).map {
+        SettingKind<String>.string.map {
             (text: String) throws(InvalidSetting) -> PasswordHash? in
             do throws(PasswordHashError) {
                 return try PasswordHash(parsing: text)
@@ -57,7 +57,7 @@ extension SettingKind where Value == PasswordHash? {
 extension SettingKind where Value == Digest? {
     /// 64 hexadecimal digits.
     static var sha256: SettingKind {
-        SettingKind<String>.string.scoped(.local).map { (text: String) throws(InvalidSetting) -> Digest? in
+        SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> Digest? in
             guard let bytes = Hex.decode(text.lowercased()), let digest = try? Digest(.sha256, bytes: bytes)
             else {
                 throw InvalidSetting(

@@ -6,7 +6,7 @@ import Upstream
 extension SettingKind where Value == String? {
     /// The part of a credential helper's name after `docker-credential-`; the empty string is nil.
     static var helperName: SettingKind {
-        SettingKind<String>.string.scoped(.local).map { (text: String) throws(InvalidSetting) -> String? in
+        SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> String? in
             if text.isEmpty { return nil }
             guard CredentialHelperName.isValid(text) else {
                 throw InvalidSetting(

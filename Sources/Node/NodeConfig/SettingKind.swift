@@ -11,19 +11,14 @@ struct SettingKind<Value> {
     var read: (TOMLNode.Value) throws(InvalidSetting) -> Value
     /// Converts the text of an environment variable to a TOML value.
     var node: (String) -> TOMLNode.Value = { .string($0) }
-    var scope = SettingScope.distributable
 
-    func scoped(_ scope: SettingScope) -> SettingKind { SettingKind(read: read, node: node, scope: scope) }
-
-    /// Adds a conversion or validation step, which makes free text distributable.
+    /// Adds a conversion or validation step.
     func map<Other>(_ step: @escaping (Value) throws(InvalidSetting) -> Other) -> SettingKind<Other> {
-        var scope = scope
-        if case .unclassified = scope { scope = .distributable }
-        return SettingKind<Other>(
+        SettingKind<Other>(
             read: { [read] (value: TOMLNode.Value) throws(InvalidSetting) -> Other in
                 try step(try read(value))
             },
-            node: node, scope: scope)
+            node: node)
     }
 
     /// A list of strings of this kind. A single string is a list of one.
@@ -35,7 +30,7 @@ struct SettingKind<Value> {
             var values: [Value] = []
             for text in texts { values.append(try read(.string(text))) }
             return values
-        }.scoped(scope)
+        }
     }
 }
 
@@ -46,22 +41,19 @@ extension SettingKind where Value == String {
                 throw InvalidSetting("must be a string in quotes, not \(value.kind)")
             }
             return text
-        }.scoped(.unclassified)
+        }
     }
-
-    /// A string that names no file, command or secret.
-    static var text: SettingKind { string.scoped(.distributable) }
 }
 
 extension SettingKind where Value == String? {
     /// A string; the empty string is nil.
     static var optionalString: SettingKind {
-        SettingKind<String>.string.map { (text: String) -> String? in text.nilIfEmpty }.scoped(.unclassified)
+        SettingKind<String>.string.map { (text: String) -> String? in text.nilIfEmpty }
     }
 
     /// An absolute path; the empty string is nil.
     static var path: SettingKind {
-        SettingKind<String>.string.scoped(.local).map { (text: String) throws(InvalidSetting) -> String? in
+        SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> String? in
             if text.isEmpty { return nil }
             guard text.hasPrefix("/") else {
                 throw InvalidSetting("\"\(text)\" must be an absolute path that starts with \"/\"")
@@ -74,7 +66,7 @@ extension SettingKind where Value == String? {
 extension SettingKind where Value == [String] {
     /// A list of absolute paths.
     static var paths: SettingKind {
-        strings.scoped(.local).map { (texts: [String]) throws(InvalidSetting) -> [String] in
+        strings.map { (texts: [String]) throws(InvalidSetting) -> [String] in
             for text in texts where !text.hasPrefix("/") {
                 throw InvalidSetting("\"\(text)\" must be an absolute path that starts with \"/\"")
             }
@@ -106,11 +98,8 @@ extension SettingKind where Value == [String] {
                     text.split(separator: ",").map { part in
                         TOMLNode(value: .string(part.trimmingSpaces()), line: nil)
                     })
-            }, scope: .unclassified)
+            })
     }
-
-    /// Strings that name no file, command or secret.
-    static var texts: SettingKind { strings.scoped(.distributable) }
 }
 
 extension SettingKind where Value == Bool {

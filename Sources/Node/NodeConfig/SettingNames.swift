@@ -20,11 +20,18 @@ package struct SettingNames: Encodable, Sendable {
     /// The full standard name, such as `store.deduplicate_after`.
     let name: String
     /// The former name of the last component, such as `fold_after`.
-    var alias: String?
+    let alias: String?
     /// The environment variables that override the key, the standard one first.
-    var variables: [String] = []
-    var isTable = false
-    /// Whether only the node's own files and environment can set the key.
-    var isLocal = false
-    var form = Form.literal
+    let variables: [String]
+    let isTable: Bool
+    let scope: SettingScope
+    let form: Form
+
+    init(
+        name: String, alias: String? = nil, variables: [String] = [], isTable: Bool = false,
+        form: Form = .literal
+    ) {
+        (self.name, self.alias, self.variables) = (name, alias, variables)
+        (self.isTable, self.form, scope) = (isTable, form, SettingScope(of: name))
+    }
 }

@@ -1,62 +1,78 @@
 import Glibc
 
-/// Whether the head office may set a key (docs/sites.md).
-enum SettingScope {
-    /// Free text, which may name anything. It stays local until its key is given a more specific kind.
-    case unclassified
-    /// A file, a command or a secret.
+/// The nodes on which a key applies if the head office distributes it (docs/sites.md). `SettingScope+Keys.swift`
+/// declares the scope of each key. The cases are ordered from the most to the least open.
+enum SettingScope: Int, Comparable, Encodable, Sendable {
+    case everyNode
+    /// The key changes where the node connects, or who gets private content. It is harmless only on a node that has
+    /// nothing which the head office does not already have.
+    case withoutOwnSources
+    /// The key gives a third party a role or trust, or puts the node's credentials to another use. It applies only with
+    /// `fleet.unrestricted_settings`.
+    case unrestricted
+    /// A file, a command, a secret, or a part of the node's identity.
     case local
-    case distributable
-    /// Distributable, except for the strings for which the closure returns a reason.
-    case checked((String) -> String?)
 
+    static let optIn = "fleet.unrestricted_settings = true"
     private static let remedy = "set it in the node's own configuration"
 
-    /// The keys and tables that identify a node, that its profile provides, or that cut it off by definition.
-    private static let nodeKeys = [
-        "node", "tls.names", "upstream.parent", "fleet.site", "fleet.labels", "fleet.trusted_keys",
-        "fleet.report", "fleet.accept_settings", "cluster.listen", "cluster.advertise", "cluster.member",
-        "cluster.revocation_max_age",
-    ]
+    static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 
-    /// The keys and tables that choose where the node uses its Git or AWS credentials.
-    private static let credentialKeys = ["go.git", "bucket.url", "bucket.endpoint"]
+    func encode(to encoder: any Encoder) throws { try "\(self)".encode(to: encoder) }
 
-    /// These endings make a key local even if it has been given the wrong kind.
-    private static let localEndings = [
-        "file", "files", "dir", "path", "command", "helper", "secret", "password", "token", "env", "variable",
-    ]
+    /// A key that is not declared is local.
+    init(of key: String) { self = Self.declared(key) ?? .local }
 
-    /// Returns why no value of the key can be distributed, or nil.
-    func refusal(ofKey key: String) -> String? {
-        func covers(_ name: String) -> Bool { key == name || key.hasPrefix(name + ".") }
-        if Self.credentialKeys.contains(where: covers) {
-            return "cannot be distributed, because it uses the node's credentials; \(Self.remedy)"
+    /// Returns the declared scope of a key, or that of a table's most open key.
+    static func declared(_ name: String) -> SettingScope? { scopes[name] }
+
+    private static let scopes: [String: SettingScope] = {
+        var scopes: [String: SettingScope] = [:]
+        for (key, scope) in keys {
+            let path = key.split(separator: ".")
+            for end in 1...path.count {
+                let name = path.prefix(end).joined(separator: ".")
+                scopes[name] = min(scopes[name] ?? scope, scope)
+            }
         }
-        if Self.nodeKeys.contains(where: covers) {
-            return "cannot be distributed, because it belongs to the node or to its enrollment"
+        return scopes
+    }()
+
+    /// Returns why a key of this scope cannot be distributed, or nil if it can.
+    /// - Parameter permitted: the least open scope that is accepted.
+    func refusal(permitting permitted: SettingScope) -> String? {
+        guard self > permitted else { return nil }
+        if self == .local {
+            return
+                "cannot be distributed, because it concerns a file, a command, a secret or the node's identity; "
+                + Self.remedy
         }
-        let ending = String(key.split { $0 == "." || $0 == "_" }.last ?? "")
-        switch self {
-        case .distributable, .checked: if !Self.localEndings.contains(ending) { return nil }
-        case .unclassified, .local: break
-        }
-        return "cannot be distributed, because it concerns a file, a command or a secret; \(Self.remedy)"
+        return "cannot be distributed, because it can give access to the node's credentials or content; "
+            + "\(Self.remedy), or set \(Self.optIn) at the head office and on the node"
     }
 
-    /// Returns why the value cannot be distributed, or nil. The reason never quotes the value.
-    func refusal(of value: TOMLNode.Value) -> String? {
+    /// Returns why a value of a distributable key cannot be distributed, or nil. The reason never quotes the value.
+    static func refusal(of value: TOMLNode.Value, for key: String) -> String? {
         switch value {
-        case .list(let items): return items.lazy.compactMap { refusal(of: $0.value) }.first
+        case .list(let items): items.lazy.compactMap { refusal(of: $0.value, for: key) }.first
         case .string(let text):
-            var reason = Self.hasLogin(text) ? Self.loginReason : nil
-            if case .checked(let check) = self { reason = reason ?? check(text) }
-            return reason.map { "cannot be distributed with \($0); \(Self.remedy)" }
+            defect(of: text, for: key).map { "cannot be distributed with \($0); \(remedy)" }
+        default: nil
+        }
+    }
+
+    private static func defect(of text: String, for key: String) -> String? {
+        // A proxy's URL may lack the scheme, and its password may contain a slash.
+        if hasLogin(text) || key == "upstream.proxy" && text.contains("@") {
+            return "a user name or password in a URL"
+        }
+        switch key {
+        case "policy.webhook", "vulndb.url":
+            return text.contains("?") ? "a query string, which may contain a token" : nil
+        case "keep.images", "warm.what": return isFile(text) ? "the name of a file" : nil
         default: return nil
         }
     }
-
-    private static let loginReason = "a user name or password in a URL"
 
     private static func hasLogin(_ text: String) -> Bool {
         text.split(separator: "://", omittingEmptySubsequences: false).dropFirst().contains { rest in
@@ -64,20 +80,9 @@ enum SettingScope {
         }
     }
 
-    /// A proxy's URL may lack the scheme, and its password may contain a slash.
-    static var proxy: SettingScope { .checked { $0.contains("@") ? loginReason : nil } }
-
-    static var urlWithQuery: SettingScope {
-        .checked { $0.contains("?") ? "a query string, which may contain a token" : nil }
-    }
-
-    /// Images and modules, but not the files that list them. A relative name is read as a file if one exists.
-    static var contentNames: SettingScope {
-        .checked { text in
-            let isFile =
-                text.hasPrefix("/") || [".yaml", ".yml"].contains(where: text.hasSuffix)
-                || text.contains { $0 == "." || $0 == "/" } && access(text, F_OK) == 0
-            return isFile ? "the name of a file" : nil
-        }
+    /// In a list of images and modules, a relative name is read as a file if one exists.
+    private static func isFile(_ text: String) -> Bool {
+        text.hasPrefix("/") || [".yaml", ".yml"].contains(where: text.hasSuffix)
+            || text.contains { $0 == "." || $0 == "/" } && access(text, F_OK) == 0
     }
 }

@@ -25,12 +25,17 @@ struct SiteLayer {
     private var members: [Member] = []
     /// The content that clients in private networks get without a login.
     private var content: [String] = []
+    /// The sources that the rule for those clients must not open.
+    private var sources: OwnSources?
 
     /// Returns nil if the node has not joined a site.
     /// - Parameters:
     ///   - explicit: the configuration without this layer.
     ///   - own: that without the distributed settings too.
-    init?(_ state: NodeMode.Site, over explicit: NodeConfiguration, own: NodeConfiguration, hasListen: Bool) {
+    init?(
+        _ state: NodeMode.Site, over explicit: NodeConfiguration, own: NodeConfiguration,
+        sources: OwnSources?, hasListen: Bool
+    ) {
         switch state {
         case .absent: return nil
         case .corrupt:
@@ -46,6 +51,7 @@ struct SiteLayer {
             let hasOwnSources = own.hasOwnSources || explicit.storesContentOfClients
             addCluster(enrollment, files, over: explicit, hasOwnSources: hasOwnSources)
             content = hasOwnSources ? enrollment.profile.hostedContent : ["*"]
+            self.sources = hasOwnSources ? sources : nil
             checkHostedContent(enrollment.profile.hostedContent, explicit)
         }
         if !hasListen {
@@ -65,6 +71,9 @@ struct SiteLayer {
             "content": .strings(content), "who": .strings(IPNetwork.privateRanges.map { "network:" + $0 }),
             "grant": .string("private"),
         ])
+        let rules: [TOMLNode.Value?] =
+            content.isEmpty
+            ? [] : rule.flatMap { sources?.limiting(TOMLNode(value: $0)) }?.map(\.value) ?? [rule]
         return .table(of: [
             "node": .table(of: ["listen": .strings(listen.map { ["\($0)"] })]),
             "upstream": .table(of: [
@@ -78,7 +87,7 @@ struct SiteLayer {
             "cluster": .table(of: [
                 "secret_file": secretFile.map { .string($0) }, "member": .tables(memberTables),
             ]),
-            "access": .table(of: ["rule": .tables(content.isEmpty ? [] : [rule])]),
+            "access": .table(of: ["rule": .tables(rules)]),
         ])
     }
 
@@ -95,6 +104,11 @@ struct SiteLayer {
     }
 
     private mutating func checkHostedContent(_ content: [String], _ explicit: NodeConfiguration) {
+        for name in sources?.contestedRegistries ?? [] {
+            conflicts.append(
+                "this node's own registry \(name) has the name of the head office's, so only the node's own access "
+                    + "rules grant its private content")
+        }
         let upstreams = explicit.go.upstreams
         let listed = explicit.registry.entries.map(\.upstream.host.text)
         for name in content.filter({ $0.hasPrefix("oci/") }).map({ $0.dropFirst(4) })
@@ -163,24 +177,6 @@ struct SiteLayer {
             // The other nodes may serve all of their private content without a login.
             members.append(Member(key: node.key, address: address, isPrivate: !hasOwnSources))
         }
-    }
-}
-
-extension NodeConfiguration {
-    /// Whether the node can have private content that the head office did not grant to the site.
-    fileprivate var hasOwnSources: Bool {
-        storesContentOfClients || !cluster.members.isEmpty || registry.entries.contains(where: \.hasOwnWay)
-            || !go.git.isEmpty || !go.hosts.isEmpty || !go.private.patterns.isEmpty
-            || [upstream.netrcFile, upstream.parentTokenFile, upstream.parentUser].contains { $0 != nil }
-    }
-
-    /// Whether clients can add private content, by a push or with their own credentials. Distributed settings have no
-    /// other private source, because they cannot use the node's credentials.
-    var storesContentOfClients: Bool {
-        !registry.hosted.isEmpty || !go.hosted.isEmpty
-            || registry.entries.contains {
-                $0.upstream.push != nil || $0.hasOwnWay && $0.upstream.passesCredentials
-            }
     }
 }
 

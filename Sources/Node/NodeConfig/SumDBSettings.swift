@@ -51,11 +51,11 @@ extension SumDBSettings: RebuiltSection {
     }
 
     private static func readSumDB(_ section: SectionReader) -> SumDBSettings? {
-        let written = section.read("name", .text, or: "")
+        let written = section.read("name", .string, or: "")
         // Like the go command, treat this name as a mirror of the public database.
         let name = written == "sum.golang.google.cn" ? SumDBSettings.public.name : written
         let isPublic = name == SumDBSettings.public.name
-        let key = section.read("key", .text, or: isPublic ? SumDBSettings.public.key : "")
+        let key = section.read("key", .string, or: isPublic ? SumDBSettings.public.key : "")
         let url = section.read("url", .url, or: nil)
         let patterns = section.read("patterns", .patterns, or: SumDBSettings.public.patterns)
         section.finish()

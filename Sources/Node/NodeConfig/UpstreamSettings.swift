@@ -22,9 +22,41 @@ package struct UpstreamSettings: Sendable, Equatable {
     package var connectTimeout = Duration.seconds(5)
     package var firstByteTimeout = Duration.seconds(60)
     package var stallTimeout = Duration.seconds(30)
+    /// Set on an enrolled node with private sources of its own. The proxy and the CAs above, which the head office can
+    /// choose, then serve only the connection to the head office.
+    private var ownRoute: Route?
+
+    private struct Route: Sendable, Equatable {
+        let proxy: String?
+        let systemProxies: [OutboundProxy]
+        let noProxy: [String]
+        let proxyUser: String?
+        let proxyPasswordFile: String?
+        let caFiles: [String]
+    }
 
     package init() {}
 
+    /// Whether the head office is reached with other proxies and CAs than `forOwnSources` has.
+    package var separatesHeadOffice: Bool { ownRoute != nil }
+
+    /// The settings for every connection but that to the head office.
+    package var forOwnSources: UpstreamSettings {
+        guard let route = ownRoute else { return self }
+        var own = self
+        (own.proxy, own.systemProxies, own.noProxy) = (route.proxy, route.systemProxies, route.noProxy)
+        (own.proxyUser, own.proxyPasswordFile) = (route.proxyUser, route.proxyPasswordFile)
+        (own.caFiles, own.ownRoute) = (route.caFiles, nil)
+        return own
+    }
+
+    /// - Parameter own: the section without anything from the head office.
+    mutating func separateHeadOffice(from own: UpstreamSettings) {
+        ownRoute = Route(
+            proxy: own.proxy, systemProxies: own.systemProxies, noProxy: own.noProxy,
+            proxyUser: own.proxyUser,
+            proxyPasswordFile: own.proxyPasswordFile, caFiles: own.caFiles)
+    }
 }
 
 extension UpstreamSettings: RebuiltSection {
@@ -33,13 +65,13 @@ extension UpstreamSettings: RebuiltSection {
     init(_ section: SectionReader, node: NodeSettings, environment: [String: String]) {
         self.init()
         let timeout = Duration.milliseconds(100)...Duration.seconds(3600)
-        proxy = section.read("proxy", SettingKind<String>.string.scoped(.proxy), or: "").nilIfEmpty
+        proxy = section.read("proxy", .string, or: "").nilIfEmpty
         if let proxy {
             do throws(OutboundProxyError) { _ = try OutboundProxy(url: proxy) } catch {
                 section.refuse("proxy", error.description)
             }
         }
-        noProxy = section.read("no_proxy", .texts, or: noProxy)
+        noProxy = section.read("no_proxy", .strings, or: noProxy)
         for text in ProxyExceptions(noProxy).unusable {
             section.warn(
                 "no_proxy",
@@ -61,7 +93,7 @@ extension UpstreamSettings: RebuiltSection {
         netrcFile = section.read("netrc_file", .path, or: netrcFile)
         readParents(section, node: node)
         caFiles = section.read("ca_files", .paths, or: caFiles)
-        redirectHosts = section.read("redirect_hosts", .texts, or: redirectHosts)
+        redirectHosts = section.read("redirect_hosts", .strings, or: redirectHosts)
         onlyRedirectHosts = section.read(
             "only_redirect_hosts", .flag, or: onlyRedirectHosts)
         connectTimeout = section.read(

@@ -22,7 +22,7 @@ extension WarmSettings: RebuiltSection {
         var warm: [WarmSettings] = []
         for section in tables ?? [] {
             var list = WarmSettings()
-            list.name = section.read("name", .text, or: list.name)
+            list.name = section.read("name", .string, or: list.name)
             if !MemberRecord.isName(list.name) {
                 section.refuse(
                     "name",
@@ -58,7 +58,7 @@ extension SettingKind where Value == [String] {
 
     /// Like `subjects`, but may be empty.
     static var sources: SettingKind {
-        strings.scoped(.contentNames).map { (texts: [String]) throws(InvalidSetting) -> [String] in
+        strings.map { (texts: [String]) throws(InvalidSetting) -> [String] in
             for text in texts {
                 let isFile = [".sum", ".mod", ".work"].contains(where: text.lowercased().hasSuffix)
                 if text == "-" || text.hasPrefix(".") || isFile && !text.hasPrefix("/") {

@@ -72,7 +72,7 @@ extension WebhookEndpoint: RebuiltSection {
 extension SettingKind where Value == UpstreamURL? {
     /// An http or https URL that may contain a secret, so errors do not quote it.
     fileprivate static var secretURL: SettingKind {
-        SettingKind<String>.string.scoped(.local).map {
+        SettingKind<String>.string.map {
             (text: String) throws(InvalidSetting) -> UpstreamURL? in
             do throws(UpstreamURLError) { return try UpstreamURL(parsing: text) } catch {
                 if case .credentials = error {

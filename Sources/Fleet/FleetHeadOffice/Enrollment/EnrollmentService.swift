@@ -27,6 +27,8 @@ package final class EnrollmentService: Sendable {
         package var revocationNumber: @Sendable () -> UInt64 = { 0 }
         package var registryHosts: [String] = []
         package var hostedContent: [String] = []
+        /// The value of `fleet.unrestricted_settings`.
+        package var hasUnrestrictedSettings = false
         /// The mode of the sites that have none, and the patterns of all sites.
         package var defaultScope = SiteScope()
         /// Returns why a pattern matches nothing at this head office.

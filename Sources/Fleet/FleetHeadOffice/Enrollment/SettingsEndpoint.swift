@@ -49,19 +49,21 @@ struct SettingsEndpoint {
         try service.store.checkReadable()
         return try service.store.read { index in
             let scope = try Self.scope(of: selection, in: index)
-            return SettingsListing(
+            var listing = SettingsListing(
                 scope: selection.subject, settings: index.settings(of: scope),
                 affectedSites: index.sites(in: scope).count)
+            listing.warnAboutRefusedKeys(isUnrestricted: service.office.hasUnrestrictedSettings)
+            return listing
         }
     }
 
     private func apply(_ change: SettingsChange) async throws -> SettingsListing {
         let (checker, now) = (SettingsChecker(), EnrollmentService.now)
-        let restored = service.restoreTime
+        let (restored, isUnrestricted) = (service.restoreTime, service.office.hasUnrestrictedSettings)
         let edit: @Sendable (InventoryIndex) throws -> SettingsEdit = { index in
             try SettingsEdit(
                 change, of: Self.scope(of: change, in: index), in: index, checker: checker,
-                restored: restored, now: now)
+                isUnrestricted: isUnrestricted, restored: restored, now: now)
         }
         // Parsing the settings of thousands of sites must not delay joins. This run fills the checker's cache without
         // the inventory's lock, and the next one reports any error.

@@ -1,3 +1,4 @@
+import FleetModel
 import NodeConfig
 import Support
 
@@ -87,4 +88,13 @@ package struct SettingsListing: Codable, Sendable {
     package var warnings: [String] = []
     /// The names of the head office nodes that have not stored the change.
     package var notReplicatedTo: [String] = []
+
+    /// Names the stored keys that this head office would not accept now.
+    mutating func warnAboutRefusedKeys(isUnrestricted: Bool) {
+        warnings += settings.keys.sorted().compactMap { key in
+            SettingsLayer.refusal(ofKey: key, isUnrestricted: isUnrestricted).map {
+                "\(key) has no effect by default, and --unset removes it: it \($0)"
+            }
+        }
+    }
 }

@@ -15,10 +15,12 @@ struct SettingsEdit {
     private let index: InventoryIndex
     private let now: Int64
 
-    /// - Parameter restored: the time of a recent restore, after which repeated values are written once more.
+    /// - Parameters:
+    ///   - isUnrestricted: the value of `fleet.unrestricted_settings`.
+    ///   - restored: the time of a recent restore, after which repeated values are written once more.
     init(
         _ change: SettingsChange, of scope: SettingsScope, in index: InventoryIndex, checker: SettingsChecker,
-        restored: Int64? = nil, now: Int64
+        isUnrestricted: Bool = false, restored: Int64? = nil, now: Int64
     ) throws(CommandFailure) {
         self.scope = scope
         self.index = index
@@ -42,10 +44,19 @@ struct SettingsEdit {
         reply.changes = writes.keys.sorted().filter { old[$0] != new[$0] }.map {
             SettingsListing.Difference(key: $0, old: old[$0], new: new[$0])
         }
+        let refusals = reply.changes.filter { $0.new != nil }.compactMap { change in
+            SettingsLayer.refusal(ofKey: change.key, isUnrestricted: isUnrestricted).map {
+                "\(change.key): \($0)"
+            }
+        }
+        guard refusals.isEmpty else {
+            throw CommandFailure(.usage, refusals.prefix(20).joined(separator: "\n"))
+        }
+        reply.warnAboutRefusedKeys(isUnrestricted: isUnrestricted)
         guard !reply.changes.isEmpty else { return }
         try checkTotalSize(growth: SettingsChecker.size(of: new) - SettingsChecker.size(of: old))
         let warnings = try checkCombinations(checker)
-        reply.warnings = warnings + precedenceWarnings() + restartWarnings()
+        reply.warnings += warnings + precedenceWarnings() + restartWarnings()
         if case .label(let label) = scope, sites.isEmpty, !new.isEmpty {
             reply.warnings.append("no site has the label \(label) yet; see edgenode site list")
         }

@@ -22,7 +22,7 @@ package struct SettingsReport: Sendable, Equatable {
     package var state: State
     /// Identifies the settings that `state` is about; see `SettingsLayer.digest(of:)`.
     package var digest: UInt64
-    /// Why the settings are not in effect.
+    /// Why the settings, or some of them, are not in effect.
     package var detail: String?
     /// The keys of the profile's settings that the node's own files or environment override.
     package var overridden: [String]

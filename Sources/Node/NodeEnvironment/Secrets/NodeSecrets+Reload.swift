@@ -35,11 +35,15 @@ extension NodeSecrets {
         await again(logger: logger) { () throws(CommandFailure) in try credentials(for: configuration) }
     }
 
-    /// Rereads the outbound proxies and their credentials.
-    package static func proxiesAgain(_ configuration: NodeConfiguration, logger: Logger) async
-        -> [OutboundProxy]?
+    static func parentCredentialsAgain(_ configuration: NodeConfiguration, logger: Logger) async
+        -> UpstreamCredentials?
     {
-        await again(logger: logger) { () throws(CommandFailure) in try proxies(configuration.upstream) }
+        await again(logger: logger) { () throws(CommandFailure) in try parentCredentials(for: configuration) }
+    }
+
+    /// Rereads the outbound proxies and their credentials.
+    package static func proxiesAgain(_ settings: UpstreamSettings, logger: Logger) async -> [OutboundProxy]? {
+        await again(logger: logger) { () throws(CommandFailure) in try proxies(settings) }
     }
 
     /// Returns nil if the files cannot be read, since another process may be writing them.

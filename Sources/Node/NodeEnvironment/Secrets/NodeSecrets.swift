@@ -16,6 +16,9 @@ import Webhooks
 package struct NodeSecrets: Sendable {
     package var credentials: UpstreamCredentials
     package var proxies: [OutboundProxy] = []
+    /// For `HeadOfficeRoute`: the proxies to the head office, and no credentials but those for the parents.
+    var parentProxies: [OutboundProxy] = []
+    var parentCredentials = UpstreamCredentials()
     /// The node's credentials for each registry.
     package var registries: [RegistryHost: RegistryCredential] = [:]
     /// The configuration's access rules with the users and tokens of the credentials file.
@@ -43,7 +46,11 @@ package struct NodeSecrets: Sendable {
             secrets.signers.append(try entry.requirements?.readSigners())
         }
         for webhook in configuration.webhooks { secrets.webhooks[webhook.name] = try secret(of: webhook) }
-        secrets.proxies = try proxies(configuration.upstream)
+        secrets.proxies = try proxies(configuration.upstream.forOwnSources)
+        if configuration.upstream.separatesHeadOffice {
+            secrets.parentProxies = try proxies(configuration.upstream)
+            secrets.parentCredentials = try parentCredentials(for: configuration)
+        }
         return secrets
     }
 
@@ -118,6 +125,19 @@ package struct NodeSecrets: Sendable {
         // The site's token file may be damaged on a disk that cannot be written.
         for case .enrollment(_, let login) in configuration.mode.parents { return .bearer(token: login) }
         return .bearer(token: try token(in: file, key: "upstream.parent_token_file"))
+    }
+
+    static func parentCredentials(for configuration: NodeConfiguration) throws(CommandFailure)
+        -> UpstreamCredentials
+    {
+        let login = try parentLogin(configuration)
+        // An enrolled node lacks a login only if its operator has chosen the parents.
+        let others = login == nil ? try credentials(for: configuration) : UpstreamCredentials()
+        var result = UpstreamCredentials()
+        for parent in configuration.upstream.parents {
+            result.byPlace[parent] = login ?? others.credential(for: parent)
+        }
+        return result
     }
 
     /// Returns the credentials for module proxies and checksum databases.

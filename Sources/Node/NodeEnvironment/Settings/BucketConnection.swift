@@ -22,10 +22,9 @@ package final class BucketConnection: Sendable {
         try NodeSecrets.check(configuration.aws)
         var settings = HTTPUpstreamClient.Configuration(
             redirects: RedirectPolicy(configured: [], onlyRedirectHosts: true))
-        settings.proxies = try NodeSecrets.proxies(configuration.upstream)
-        (settings.certificateAuthorities, settings.userAgent) = (
-            configuration.upstream.caFiles, "edgenode/\(version)"
-        )
+        let upstream = configuration.upstream.forOwnSources
+        settings.proxies = try NodeSecrets.proxies(upstream)
+        (settings.certificateAuthorities, settings.userAgent) = (upstream.caFiles, "edgenode/\(version)")
         do {
             client = try HTTPUpstreamClient(
                 settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)

@@ -99,7 +99,7 @@ extension NodeConfiguration {
         client.firstByteTimeout = upstream.firstByteTimeout
         client.stallTimeout = upstream.stallTimeout
         client.proxies = secrets.proxies
-        client.certificateAuthorities = upstreamAuthorities
+        client.certificateAuthorities = upstream.forOwnSources.caFiles + tlsDirectory.authorityFiles
         client.rate = { [rates = bandwidth.rates] in rates.rate(at: .now) }
         client.userAgent = "edgenode/\(version)"
         return client

@@ -57,7 +57,7 @@ extension NodeConfiguration {
         tls.map { [$0.certificateFile, $0.keyFile] } ?? [tlsDirectory.settings.certificateFile]
     }
 
-    /// The CAs that are trusted for upstreams in addition to the system's.
+    /// The CAs that are trusted for the parents in addition to the system's.
     package var upstreamAuthorities: [String] { upstream.caFiles + tlsDirectory.authorityFiles }
 
     /// The DNS names of the head office's registries, for which an enrolled node answers too.

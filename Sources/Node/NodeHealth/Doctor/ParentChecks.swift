@@ -21,7 +21,7 @@ struct ParentChecks {
         "run the `edgenode tls trust` command that `edgenode tls show` prints on the parent, or add its CA to upstream.ca_files; also check the clock"
 
     let configuration: NodeConfiguration
-    let client: HTTPUpstreamClient
+    let client: any UpstreamTransport
 
     private var connectivityProbes: [ConnectivityProbe] {
         var connectivityProbes: [ConnectivityProbe] = []

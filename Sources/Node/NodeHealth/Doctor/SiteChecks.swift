@@ -24,6 +24,12 @@ package struct SiteChecks {
         var findings = configuration.siteConflicts.map {
             Finding.warning("site", $0, "remove that setting, then restart the node")
         }
+        if let ineffective = configuration.distributed.ineffective {
+            findings.append(
+                .warning(
+                    "site", "some of the head office's settings have \(ineffective)",
+                    "unset them at the head office, or set them in this node's own configuration"))
+        }
         if configuration.tls == nil, enrollment.certificate == nil {
             findings.append(
                 .warning(

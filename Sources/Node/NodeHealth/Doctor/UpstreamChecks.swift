@@ -24,7 +24,11 @@ package enum UpstreamChecks {
             }
             defer { Task { try? await client.shutdown() } }
             var findings: [Finding] = []
-            let parents = ParentChecks(configuration: configuration, client: client)
+            let transport = try await NodeSecrets.threads.get().run { [settings] in
+                try HeadOfficeRoute.transport(
+                    around: client, settings, configuration, secrets, logger: logger)
+            }
+            let parents = ParentChecks(configuration: configuration, client: transport)
             for parent in configuration.mode.parents {
                 switch parent {
                 case .url(let upstream), .enrollment(let upstream, _):
@@ -34,7 +38,7 @@ package enum UpstreamChecks {
             }
             let locations = try upstreams(configuration, secrets)
             var results = await probe(locations, with: client)
-            let (logins, answered) = try await logins(configuration, secrets, client, logger)
+            let (logins, answered) = try await logins(configuration, secrets, transport, logger)
             // On a busy machine, the first request can time out although the registry answers the login.
             for (index, location) in locations.enumerated() where answered.contains(location.base.origin) {
                 if case .failure = results[index] { results[index] = await probe(location, client) }
@@ -48,7 +52,7 @@ package enum UpstreamChecks {
     /// Checks that the registries accept the node's credentials.
     /// - Returns: the findings, and the origins of the registries that have accepted them.
     private static func logins(
-        _ configuration: NodeConfiguration, _ secrets: NodeSecrets, _ client: HTTPUpstreamClient,
+        _ configuration: NodeConfiguration, _ secrets: NodeSecrets, _ client: any UpstreamTransport,
         _ logger: Logger
     ) async throws -> ([Finding], Set<UpstreamOrigin>) {
         let metrics = Metrics()
