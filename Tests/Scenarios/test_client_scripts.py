@@ -95,6 +95,20 @@ class Scripts(Scenario):
         self.assertEqual(self.files(), before)
         self.assertFalse((self.root / "var/lib/edgenode-client").exists())
 
+    def test_a_reader_never_sees_a_partial_file(self):
+        self.write("etc/docker/own.json", '{"debug": true}\n')
+        (self.root / "etc/docker/own.json").chmod(0o600)
+        (self.root / "etc/docker/daemon.json").symlink_to("own.json")
+        for name in CLIENTS:
+            self.script(name)
+        # A file that is written in place changes under a reader that has opened it.
+        for step in lambda: [self.script(name, "https") for name in CLIENTS], lambda: self.script("uninstall"):
+            opened = [(self.enterContext(path.open("rb")), path.read_bytes()) for path in self.root.rglob("*") if path.is_file()]
+            step()
+            self.assertEqual([file.name for file, content in opened if file.read() != content], [])
+        self.assertTrue((self.root / "etc/docker/daemon.json").is_symlink())
+        self.assertEqual((self.root / "etc/docker/own.json").stat().st_mode & 0o777, 0o600)
+
     def test_edited_files_are_left_alone(self):
         for name in "podman", "containerd", "docker":
             self.script(name)

@@ -120,6 +120,9 @@ static const char *const files[][2] = {
     {"upgrade-tls.awk", (const char[]){
 #embed "scripts/upgrade-tls.awk"
     , 0}},
+    {"users.sh", (const char[]){
+#embed "scripts/users.sh"
+    , 0}},
 };
 
 const char *edgenode_client_script(const char *name) {

@@ -191,7 +191,7 @@ report_check() {
 }
 store_check() {
     [ "$check_failure" ] || { rm -f "$relay_dir/failed-check" && return; }
-    printf '%s\n' "$check_failure" "${failed_clients:-$configured}" "$uses_cri" "$check_registries" >"$relay_dir/failed-check"
+    write_lines "$relay_dir/failed-check" "$check_failure" "${failed_clients:-$configured}" "$uses_cri" "$check_registries"
 }
 # repeat_failed_check CA: prints the stored failure. The pulls are repeated every five minutes, until they succeed.
 repeat_failed_check() (

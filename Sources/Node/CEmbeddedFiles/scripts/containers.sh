@@ -3,7 +3,25 @@
 # one `[[registry]]` table per image: the one with the longest matching prefix, and among equal prefixes the
 # one in the last file. A table in the drop-in must therefore repeat the table that it overrides.
 . ./files.sh
+. ./users.sh
 
+# Prints the drop-in files of $user, each after a line "#file PATH", or else "#overrides PATH" for a main file.
+# shellcheck disable=SC2016 # The user's shell expands the commands.
+print_user_registries() {
+    files=$(as_user 5 'main=~/.config/containers/registries.conf
+        [ ! -f "$main" ] || { printf "#overrides %s\n" "$main" && exit; }
+        for file in "$main".d/*.conf; do
+            [ ! -f "$file" ] || [ ! -r "$file" ] || { printf "#file %s\n" "$file" && cat "$file" && echo; }
+        done') && printf '#file\n%s\n' "$files" | tr -cd '[:print:]\t\n'
+}
+# shellcheck disable=SC2046 # A list of users.
+print_users_registries() {
+    if [ "$root" ] || [ "$(id -u)" != 0 ]; then
+        each_user print_user_registries 10 "$root${HOME:-/root}" "$root"/root "$root"/home/*
+    else
+        each_user print_user_registries 10 $({ local_users && timeout 5 ls /home; } 2>/dev/null | sort -u)
+    fi
+}
 put_registries() {
     target=$1 wanted=$2
     main=$root/etc/containers/registries.conf
@@ -12,18 +30,13 @@ put_registries() {
     for place in "$main" "$root"/usr/share/containers/registries.conf.d/*.conf "$root${target%/*}"/*.conf; do
         [ ! -f "$place" ] || [ "$place" = "$root$target" ] || set -- "$@" "$place"
     done
-    set -- "$@" kind=user
-    for home in "$root${HOME:-/root}" "$root"/root "$root"/home/*; do
-        place=$home/.config/containers/registries.conf
-        if [ -f "$place" ]; then
-            say "note: $place overrides the system configuration; to use the node as that user, add the mirrors from $target"
-            continue
-        fi
-        for place in "$place".d/*.conf; do
-            [ ! -f "$place" ] || [ ! -r "$place" ] || set -- "$@" "$place"
-        done
-    done
-    text=$(printf '%s\n' "$wanted" | awk -v own="${target##*/}" "$(cat merge-registries.awk)" "$@") || {
+    users_files=$(print_users_registries)
+    while IFS= read -r place; do
+        [ -z "$place" ] || say "note: $place overrides the system configuration; to use the node as that user, add the mirrors from $target"
+    done <<LIST
+$(printf '%s\n' "$users_files" | sed -n 's/^#overrides //p' | head -n 100)
+LIST
+    text=$(printf '%s\n' "$wanted" "${users_files:-#file}" | awk -v own="${target##*/}" -v relay="${relay_url-}" "$(cat merge-registries.awk)" "$@") || {
         refuse "$root$target was not written, because it might disable the existing registry settings reported above"
         return
     }

@@ -20,7 +20,7 @@ restart_dockerd() {
     if has_docker_unit; then
         systemctl daemon-reload && systemctl restart docker
     else
-        [ -x /etc/init.d/docker ] && /etc/init.d/docker restart </dev/null >/dev/null 3>&-
+        [ -x /etc/init.d/docker ] && /etc/init.d/docker restart </dev/null >/dev/null 3>&- 9>&-
     fi || return
     changed=true
     # An init script returns before dockerd listens.

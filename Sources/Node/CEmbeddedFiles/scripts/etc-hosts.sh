@@ -8,8 +8,8 @@ has_hosts() { grep -qs ' # edgenode$' "$root/etc/hosts"; }
 set_hosts() {
     file=$root/etc/hosts
     [ "$(grep -s ' # edgenode$' "$file")" != "${1%"$nl"}" ] || return 0
-    # The first entry of a name wins. The file may be a mount point, so it is written in place.
-    if text=$([ ! -e "$file" ] || sed '/ # edgenode$/d' "$file") && make_state && printf '%s%s\n' "$1" "$text" >"$file"; then
+    # The first entry of a name wins.
+    if text=$([ ! -e "$file" ] || sed '/ # edgenode$/d' "$file") && make_state && write_lines "$file" "$1$text"; then
         [ "$1" ] || printf '%s\n' "removed the nodes from $file"
     else
         refuse "cannot write $file; run this as root"

@@ -41,7 +41,8 @@ put() {
 settle() {
     claim
     if [ -s "$file" ] && [ "$(cat "$file")" = "$text" ]; then
-        [ -e "$state/written$name" ] || { { is_generated || save original; } && save written; } 2>/dev/null
+        # An interrupted run may have written the file but not its copy.
+        is_own || { { [ -e "$state/written$name" ] || is_generated || save original; } && save written; } 2>/dev/null
         report '' ' is up to date'
     elif [ ! -s "$file" ] || is_own || is_default || [ "$replace" ] ||
         ask "$file already exists with different content. Replace it and keep a backup as $file.old?"; then
@@ -62,7 +63,7 @@ is_default() {
 }
 # write [whole]: backs up the existing file unless the script wrote it, then writes the new content.
 write() {
-    mkdir -p "${file%/*}" && remember_original "$1" && printf '%s\n' "$text" >"$file" && save written && return
+    mkdir -p "${file%/*}" && remember_original "$1" && write_lines "$file" "$text" && save written && return
     refuse "cannot write $file; run this as root"
     return 1
 }

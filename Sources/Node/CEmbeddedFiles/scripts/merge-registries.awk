@@ -11,18 +11,18 @@ function string(value) {
     return value
 }
 function new_table(    name) {
-    from[++tables] = name = FILENAME; sub(/.*\//, "", name)
+    from[++tables] = name = file; sub(/.*\//, "", name)
     isUsers[tables] = kind == "user"
-    isLater[tables] = kind == "user" || FILENAME ~ /[.]d\/[^\/]*$/ && name > own
+    isLater[tables] = kind == "user" || file ~ /[.]d\/[^\/]*$/ && name > own
     return tables
 }
 # The lists of format version 1.
 function read_list(value,    name) {
     for (; match(value, /"[^"]*"|\047[^\047]*\047/); value = substr(value, RSTART + RLENGTH)) {
         name = string(substr(value, RSTART, RLENGTH))
-        if (!((FILENAME, name) in listed)) location[listed[FILENAME, name] = new_table()] = name
-        if (section == "[registries.block]") blocked[listed[FILENAME, name]] = 1
-        else insecure[listed[FILENAME, name]] = "true"
+        if (!((file, name) in listed)) location[listed[file, name] = new_table()] = name
+        if (section == "[registries.block]") blocked[listed[file, name]] = 1
+        else insecure[listed[file, name]] = "true"
     }
 }
 function read_statement(line,    at, key, value) {
@@ -59,8 +59,10 @@ function table_of(name, ofUsers,    t, p, host, best) {
     }
     return best + 0
 }
+# On standard input, the users' files follow the wanted one.
+kind != "system" && /^#file( |$)/ { kind = "user"; file = substr($0, 7); section = statement = ""; depth = 0; next }
 kind == "wanted" { wanted = wanted (FNR > 1 ? "\n" : "") $0; next }
-FNR == 1 { section = statement = ""; depth = 0 }
+FNR == 1 { file = FILENAME; section = statement = ""; depth = 0 }
 {
     sub(/\r$/, ""); quote = ""
     for (i = 1; i <= length($0); i++) {
@@ -88,8 +90,10 @@ END {
         if (blocked[t]) { tell(skipped "it is blocked in " from[t]); continue }
         if (location[t] != "" && location[t] != prefix[t]) { tell(skipped from[t] " redirects it to another location"); continue }
         if (isLater[t] && prefix[t] == name) { tell(skipped from[t] " takes precedence and has a [[registry]] table for it; add the mirror there"); continue }
-        if (u && prefix[u] != name) { tell(skipped "that would disable a table in " from[u]); continue }
-        if (u) tell("note: " from[u] " has its own table for " name "; add the mirror there")
+        # With a relay, no user may take the machine off the node.
+        if (u && prefix[u] != name && !relay) { tell(skipped "that would disable a table in " from[u]); continue }
+        if (u && prefix[u] != name) tell("note: the table for " prefix[u] " in " from[u] " no longer applies to " name)
+        else if (u) tell("note: " from[u] " has its own table for " name "; add the mirror there")
         at = index(block[b] "\n\n", "\n\n"); head = substr(block[b], 1, at - 1)
         if (insecure[t] != "") { sub(/\ninsecure = true/, "", head); head = head "\ninsecure = " insecure[t] }
         if (t) tell("note: the settings of " name " were copied from " from[t] "; the copy takes precedence")

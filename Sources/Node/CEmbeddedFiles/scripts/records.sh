@@ -6,12 +6,35 @@
 state=$root/var/lib/edgenode-client claimed=''
 # The copies may contain passwords.
 make_state() { mkdir -p "${state%/*}" && (umask 077 && mkdir -p "$state/clients"); } 2>/dev/null
+# replace_file PATH [MODEL]: replaces a file atomically with standard input. It keeps the owner and mode of MODEL, by
+# default its own, and a symbolic link to it.
+replace_file() (
+    target=$1 model=${2:-$1}
+    [ ! -L "$target" ] || target=$(readlink -f "$target") || exit
+    # A device or a mount point, such as a container's /etc/hosts, cannot be renamed.
+    if [ -e "$target" ] && { [ ! -f "$target" ] || grep -qsF " $target " /proc/self/mountinfo; }; then
+        cat >"$target"
+        exit
+    fi
+    new=${target%/*}/.${target##*/}.edgenode
+    rm -f "$new" && { [ ! -f "$model" ] || cp -a -L "$model" "$new"; } && cat >"$new" &&
+        { sync "$new" 2>/dev/null || :; } && mv -f "$new" "$target" && exit
+    rm -f "$new"
+    exit 1
+)
+# write_lines PATH LINE...
+write_lines() (path=$1 && shift && printf '%s\n' "$@" | replace_file "$path")
+# append_lines PATH LINE...
+append_lines() (path=$1 && shift && earlier=$([ ! -e "$path" ] || cat "$path") && write_lines "$path" ${earlier:+"$earlier"} "$@")
+# copy_file SOURCE TARGET
+# shellcheck disable=SC2094 # The second argument is only read.
+copy_file() { replace_file "$2" "$1" <"$1"; }
 # Notes that the current client uses $file, and sets $name to its path below the root.
 claim() {
     name=${file#"$root"}
     claimed=$claimed$name$nl
 }
-save() { make_state && mkdir -p "$state/$1${name%/*}" && cp -p "$file" "$state/$1$name"; }
+save() { make_state && mkdir -p "$state/$1${name%/*}" && copy_file "$file" "$state/$1$name"; }
 # Whether the file is as the script has left it.
 is_own() { [ -f "$state/written$name" ] && [ -f "$file" ] && [ "$(cat "$file")" = "$(cat "$state/written$name")" ]; }
 # Whether the file has only the lines that the script generates, and no host but the nodes.
@@ -28,7 +51,7 @@ remember_original() {
         while [ -e "$file.old.$number" ]; do number=$((number + 1)); done
         mv "$file.old" "$file.old.$number" || return
     fi
-    cp -p "$file" "$file.old" && { [ -e "$state/original$name" ] || is_generated || save original; }
+    copy_file "$file" "$file.old" && { [ -e "$state/original$name" ] || is_generated || save original; }
 }
 # Prints a client file that refers to the CA in $name.
 user_of_ca() {
@@ -44,12 +67,12 @@ release() {
     ! grep -qsFx -e "$name" "$state/clients"/* || return 0
     if user=$(user_of_ca); then
         say "$file was kept, because $user refers to it; change that file and run this again"
-        printf '%s\n' "$name" >>"$list"
+        append_lines "$list" "$name"
         incomplete=yes && return
     elif ! is_own; then
         [ ! -e "$file" ] || { say "note: $file has changes of your own and was left as it is" && return; }
     elif [ -f "$state/original$name" ]; then
-        { cat "$state/original$name" >"$file" && printf '%s\n' "restored $file"; } || { status=73 && return; }
+        { replace_file "$file" <"$state/original$name" && printf '%s\n' "restored $file"; } || { status=73 && return; }
         [ ! -f "$file.old" ] || [ "$(cat "$file.old")" != "$(cat "$file")" ] || rm -f "$file.old"
         ! names_node "$file" || say "note: $file named the node before the last run; remove it by hand"
     else
@@ -64,7 +87,7 @@ finish() {
     list=$state/clients/$1 earlier=$(cat "$state/clients/$1" 2>/dev/null)
     [ "$2" ] && [ "$status" = 0 ] || claimed=$claimed$earlier$nl
     if [ -d "$state/clients" ]; then
-        printf '%s' "$claimed" | sort -u | sed '/^$/d' >"$list"
+        printf '%s' "$claimed" | sort -u | sed '/^$/d' | replace_file "$list"
         while IFS= read -r path; do [ -z "$path" ] || release "$path"; done <<LIST
 $earlier
 LIST

@@ -7,6 +7,8 @@
 . ./site-go.sh
 . ./docker-proxy.sh
 
+# With a relay, the users' own settings for podman only cause notes, so the refresh does not read them.
+print_users_registries() { :; }
 # fill REGISTRIES SECURE [PLAIN]: prints a template once for each line "SCHEME NAME". PLAIN is the template for http.
 fill() {
     printf '%s\n' "$1" | SECURE=$2 PLAIN=${3-$2} awk -v server="${server_capabilities-}" -v node="${node_capabilities-}" '
@@ -59,20 +61,30 @@ with_go_patterns() {
         }
         { print }'
 }
+# Updates the file for future users, and lists the current ones in $pending_go, below the patterns that their files may have.
 update_go() {
-    patterns=$(field go "$data" | paste -s -d , -) earlier_patterns=$(field go "$applied" | paste -s -d , -)
-    [ "$patterns" != "$earlier_patterns" ] && uses_relay go || return 0
-    for user in $(go_users); do
-        current=$(read_go_env 2>/dev/null) || continue
-        case $current in *"GOPROXY=$relay_url"*) ;; *) continue ;; esac
-        text=$(with_go_patterns "$current")
-        [ "$text" != "$current" ] || continue
-        printf '%s\n' "$text" | as_user 'cat >~/.config/go/env' || refuse "cannot update the go settings of $user"
-        copy=$state/go/$user/written
-        [ ! -f "$copy" ] || store "$copy" "$(with_go_patterns "$(cat "$copy")")"
-    done
+    [ "$patterns" != "$(field go "$applied" | paste -s -d , -)" ] && uses_relay go || return 0
+    store "$pending_go" "$earlier_patterns$nl$(go_users)" || refuse "cannot write $pending_go"
     put /etc/skel/.config/go/env "$(with_go_patterns "$(cat "$state/written/etc/skel/.config/go/env")")"
     finish go
+}
+# Fails if a later attempt may succeed.
+update_go_user() {
+    current=$(read_go_env)
+    case $? in 0) ;; 75) return 1 ;; *) echo "note: the go settings of $user are unchanged: $unreadable_go_env" && return ;; esac
+    case $current in *"GOPROXY=$relay_url"*) ;; *) return 0 ;; esac
+    text=$(with_go_patterns "$current") copy=$state/go/$user/written
+    [ "$text" = "$current" ] || write_go_env "$text" || return
+    [ ! -f "$copy" ] || store "$copy" "$(with_go_patterns "$(cat "$copy")")"
+}
+# A user's file is no problem of the site, so those that are left wait for the next refresh.
+# shellcheck disable=SC2046 # A list of users.
+update_go_users() {
+    [ -e "$pending_go" ] || return 0
+    each_user update_go_user 15 $(sed 1d "$pending_go") >&2
+    [ "$skipped_users$failed_users" ] || { rm -f "$pending_go" && return; }
+    store "$pending_go" "$earlier_patterns$nl$skipped_users $failed_users"
+    [ -z "$failed_users" ] || echo "note: the go settings of these users could not be updated yet:$failed_users" >&2
 }
 # shellcheck disable=SC2034 # update_clients reads $registry_ca.
 apply_data() {
@@ -102,16 +114,23 @@ refresh() {
     [ -d "$state" ] || { remove_relay; return; }
     relay_url=https://localhost:4898 relay_proxy=http://127.0.0.1:4899
     result=$(cat "$relay_dir/result" 2>/dev/null) applied=$(cat "$relay_dir/applied" 2>/dev/null)
-    find_nodes || { echo "${problem:-no node of the site answers}; the settings are unchanged" >&2 && return 1; }
+    if ! find_nodes; then
+        [ -z "$responding" ] || store "$relay_dir/result" "$problem"
+        echo "${problem:-no node of the site answers}; the settings are unchanged" >&2
+        return 1
+    fi
     store "$relay_dir/nodes" "$site_nodes" || problem="cannot write $relay_dir/nodes"
     # Without new data, the list of nodes may still have changed.
     [ "$has_data" ] || data=$(printf '%s\n' "$applied" | grep -v '^uses ')
+    patterns=$(field go "$data" | paste -s -d , -) pending_go=$relay_dir/pending-go
+    earlier_patterns=$({ field go "$applied" && head -n 1 "$pending_go" 2>/dev/null; } | tr , '\n' | sort -u | paste -s -d , -)
     wanted_state=$data$nl$(printf '%s\n' "$site_nodes" | sed 's/^/uses /')
     if [ "$has_data$applied" ] && [ "$wanted_state" != "$applied" ]; then
         { errors=$(apply_data 2>&1 >&5); } 5>&1 && store "$relay_dir/applied" "$wanted_state" ||
             problem=$(printf '%s\n' "$errors" "cannot write $relay_dir/applied" | grep -v -m 1 -e '^note: ' -e '^$' | cut -c 1-200)
         [ -z "$errors" ] || printf '%s\n' "$errors" >&2
     fi
+    update_go_users
     [ "$problem" ] || problem=$(repeat_failed_check "$site_ca_file")
     if [ "${problem:-ok}" != "$result" ]; then
         store "$relay_dir/result" "${problem:-ok}"

@@ -114,8 +114,24 @@ connect_through_proxy() {
     [[ $proxy =~ :[0-9]+$ ]] || proxy=$proxy:80
     connect "$proxy" 30 && open_tunnel "$1" 60 "$header"
 }
+# Whether a process of root has the other end of the connection. The kernel also lists a closed socket as root's, but without an inode.
+is_from_root() {
+    local socket attempt owner
+    socket=$(readlink "/proc/$$/fd/0")
+    # A row can be missed while other connections come and go.
+    for ((attempt = 0; attempt < 3; attempt++)); do
+        owner=$(awk -v socket="$socket" '
+            $10 != 0 { owners[$2, $3] = $8 }
+            "socket:[" $10 "]" == socket { peer = $3 SUBSEP $2 }
+            END { print owners[peer] }' /proc/net/tcp)
+        [[ -z $owner ]] || break
+    done
+    [[ $owner == 0 ]]
+}
 serve_proxy() {
     local wanted node index
+    # Other users would reach any host as the relay's user, and could use the password of dockerd's earlier proxy.
+    is_from_root || { read_head 1; reject "403 This proxy serves only dockerd"; }
     read_head 30 || exit 0
     [[ ${first[0]} == CONNECT && ${first[1]} =~ ^[][A-Za-z0-9._:-]+:[0-9]{1,5}$ ]] || reject '405 Only CONNECT is supported'
     wanted=${first[1],,}

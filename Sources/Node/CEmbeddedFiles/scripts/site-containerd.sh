@@ -79,9 +79,9 @@ LIST
 # Whether containerd would use config_path with $text in $file. The file is restored.
 takes_effect() {
     can_ask_containerd || return 0
-    mkdir -p "${file%/*}" && { [ ! -e "$file" ] || cp -p "$file" "$file.edgenode"; } || return
-    printf '%s\n' "$text" >"$file" && read_cri_settings || config_path=''
-    if [ -e "$file.edgenode" ]; then cat "$file.edgenode" >"$file" && rm "$file.edgenode"; else rm -f "$file"; fi
+    mkdir -p "${file%/*}" && { [ ! -e "$file" ] || copy_file "$file" "$file.edgenode"; } || return
+    write_lines "$file" "$text" && read_cri_settings || config_path=''
+    if [ -e "$file.edgenode" ]; then replace_file "$file" <"$file.edgenode" && rm "$file.edgenode"; else rm -f "$file"; fi
     [ "$config_path" = "$cri_hosts" ] && ! has_cri_conflict
 }
 restart_containerd() {

@@ -46,7 +46,10 @@ earlier_value() { proxy_sources 2>/dev/null | awk -v name="$1" "$(cat proxy-vari
 choose_proxy() {
     earlier_proxy=$(earlier_value HTTPS_PROXY) earlier_list=$(earlier_value NO_PROXY) direct=localhost
     case $earlier_proxy in '' | *://*) ;; *) earlier_proxy=http://$earlier_proxy ;; esac
-    if [ "${relay_proxy-}" ]; then
+    if [ "${relay_proxy-}" ] && ! start_proxy; then
+        refuse "docker pulls only Docker Hub's images from the nodes, because the relay cannot listen on port 4899. Free that port (see ss -ltnp), and run this again"
+        return 1
+    elif [ "${relay_proxy-}" ]; then
         # If the user has edited daemon.json, it shows only the script's proxy.
         [ "$earlier_proxy" = "$relay_proxy" ] || keep_earlier_proxy "$earlier_proxy" "$earlier_list" || {
             refuse "docker pulls only Docker Hub's images from the nodes, because its own proxy has no http:// URL. Give it one, and run this again"

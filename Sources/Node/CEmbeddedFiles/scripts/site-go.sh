@@ -2,18 +2,32 @@
 # Stores the go settings for every user of a machine. go has no system-wide file that survives an upgrade.
 # shellcheck disable=SC2016,SC2034 # The user's shell expands the commands, and result.sh reads $changed.
 . ./files.sh
+. ./users.sh
 
 # sudo drops the usual location of go from the path.
 PATH=$PATH:/usr/local/go/bin
-# as_user COMMANDS: runs them as $user, so that root follows no link in a home directory.
-as_user() { (cd / && env -i PATH="$PATH" GO_PATH="$PATH" GOTOOLCHAIN=local su -s /bin/sh -c 'PATH=$GO_PATH;'"$1" "$user"); }
-read_go_env() { as_user '[ ! -e ~/.config/go/env ] || cat ~/.config/go/env' </dev/null; }
-go_users() {
-    { awk -F: '$3 == 0 || $3 >= 1000 && $3 < 65534 { print $1 }' /etc/passwd && echo "${SUDO_USER-}" && ls "$state/go"; } | sort -u
+unreadable_go_env='its file .config/go/env is not a regular file of at most 32 KiB that can be read within 5 s'
+# Prints go's environment file of $user. Returns 75 after a timeout.
+read_go_env() {
+    as_user 5 'file=~/.config/go/env
+        [ ! -e "$file" ] || { [ -f "$file" ] && [ "$(head -c 32769 "$file" | wc -c)" -le 32768 ] && cat "$file"; }' </dev/null
 }
-# Prints the file of $user without the script's changes. A variable that the user has changed since is kept.
+# edit_go_env SECONDS COMMANDS: lets them change a copy of the file of $user, $GOENV, which then replaces the file.
+edit_go_env() {
+    as_user "$1" 'mkdir -p ~/.config/go && file=$(readlink -f ~/.config/go/env) && export GOENV="$file.edgenode" && rm -f "$GOENV" || exit
+        trap '\''rm -f "$GOENV"'\'' EXIT
+        [ ! -e "$file" ] || { [ -f "$file" ] && cp -p "$file" "$GOENV"; } || exit
+        ('"$2"')
+        [ $? = 0 ] || exit 1
+        cmp -s "$GOENV" "$file" || { sync "$GOENV" 2>/dev/null; mv -f "$GOENV" "$file"; }'
+}
+# write_go_env TEXT: the last line shows that all of the text has arrived.
+write_go_env() {
+    printf '%s\nend\n' "$1" | edit_go_env 5 'text=$(cat) && [ "${text%?end}" != "$text" ] && printf "%s" "${text%end}" >"$GOENV"' >/dev/null
+}
+go_users() { { local_users && ls "$state/go"; } | sort -u; }
+# Prints $current, the file of $user, without the script's changes. A variable that the user has changed since is kept.
 own_go_env() {
-    current=$(read_go_env) || return
     # A user without copies got the file from /etc/skel, if at all.
     set -- "$state/go/$user/original" "$state/go/$user/written"
     [ -f "$2" ] || set -- /dev/null "$state/written/etc/skel/.config/go/env"
@@ -36,26 +50,43 @@ configure_go() {
     put /etc/skel/.config/go/env "$2"
     finish go prune
 }
+# The files of other users than root and the caller of sudo cause only a note.
+# shellcheck disable=SC2046 # A list of users.
 configure_go_users() {
-    for user in $(go_users); do
-        as_user '[ -w ~ ]' </dev/null 2>/dev/null || continue
-        copies=$state/go/$user before=$(read_go_env)
-        # GONOPROXY=none would override a GOPRIVATE that the user's shell exports.
-        if mkdir -p "$copies" && text=$(own_go_env) && printf '%s\n' "$text" >"$copies/original" &&
-            as_user "$1"'[ $? = 0 ] && { [ "$(go env GOPRIVATE)$(go env GONOPROXY)" != none ] || go env -u GONOPROXY; }' </dev/null &&
-            read_go_env >"$copies/written"; then
-            [ "$before" = "$(cat "$copies/written")" ] || changed=true
-            printf '%s\n' "configured go for $user"
-        else
-            refuse "cannot configure go for $user; as that user run: curl -fsS '${nodes%% *}/client-config/go?form=go-env' | sh"
-        fi
+    go_script=$1
+    rm -f "$state/go-changed"
+    each_user configure_go_user 0 $(go_users)
+    ! rm "$state/go-changed" 2>/dev/null || changed=true
+    for user in $failed_users; do
+        message="cannot configure go for $user; as that user run: curl -fsS '${nodes%% *}/client-config/go?form=go-env' | sh"
+        case $user in root | "${SUDO_USER-}") refuse "$message" ;; *) say "note: $message" ;; esac
     done
 }
+configure_go_user() {
+    as_user 5 '[ -w ~ ]' </dev/null >/dev/null
+    case $? in 0) ;; 75) echo "the home of $user does not respond" && return 1 ;; *) return 0 ;; esac
+    current=$(read_go_env) || { echo "skipped $user: $unreadable_go_env" && return 1; }
+    copies=$state/go/$user
+    mkdir -p "$copies" && write_lines "$copies/original" "$(own_go_env)" || return
+    # GONOPROXY=none would override a GOPRIVATE that the user's shell exports.
+    notes=$(edit_go_env 30 " $go_script"'[ $? = 0 ] && { [ "$(go env GOPRIVATE)$(go env GONOPROXY)" != none ] || go env -u GONOPROXY; }' </dev/null)
+    code=$?
+    [ -z "$notes" ] || printf '%s\n' "$notes" | tr -cd '[:print:]\n' >&2
+    [ $code = 0 ] && text=$(read_go_env) && write_lines "$copies/written" "$text" || return
+    [ "$text" = "$current" ] || : >"$state/go-changed"
+    printf '%s\n' "configured go for $user"
+}
+# shellcheck disable=SC2046 # A list of users.
 restore_go() {
     [ -z "$root" ] && [ -d "$state/go" ] || return 0
-    for user in $(go_users); do
-        text=$(own_go_env 2>/dev/null) || continue
-        [ "$text" != "$(read_go_env)" ] || continue
-        printf '%s\n' "$text" | as_user 'cat >~/.config/go/env' && printf '%s\n' "restored the go settings of $user"
+    each_user restore_go_user 0 $(go_users)
+    for user in $failed_users; do
+        say "note: cannot restore the go settings of $user; as that user run: go env -u GOPROXY GONOSUMDB GOSUMDB"
     done
+}
+restore_go_user() {
+    # Without a copy, the script may never have changed the file.
+    current=$(read_go_env) || { [ ! -f "$state/go/$user/written" ]; return; }
+    text=$(own_go_env)
+    [ "$text" = "$current" ] || { write_go_env "$text" && printf '%s\n' "restored the go settings of $user"; }
 }

@@ -43,7 +43,7 @@ has_mark() {
 }
 # Moves the entries of another record to that of the site.
 adopt_record() {
-    [ ! -f "$1" ] || [ "${1##*/}" = system-site ] || { cat "$1" >>"$state/clients/system-site" && rm "$1"; }
+    [ ! -f "$1" ] || [ "${1##*/}" = system-site ] || { append_lines "$state/clients/system-site" "$(cat "$1")" && rm "$1"; }
 }
 # install_site_ca PATH TEXT RECORD [MARKS]: like install_ca, but the CA replaces that of any site. Release 0.4.0 kept a
 # record for each URL, and RECORD is the one for this node's.
@@ -53,7 +53,7 @@ install_site_ca() {
         file=$root$name
         case $name in */edgenode-*) has_mark "$site_marks" || continue ;; *) continue ;; esac
         for record in "$state/clients"/system-*; do ! grep -qsFx -e "$name" "$record" || adopt_record "$record"; done
-        { printf '%s\n' "$name" >>"$state/clients/system-site" && save written; } 2>/dev/null
+        { append_lines "$state/clients/system-site" "$name" && save written; } 2>/dev/null
     done <<LIST
 $(installed_cas)
 LIST
@@ -73,7 +73,7 @@ replace_cas() {
         file=$root$name
         [ "$(cat "$file" 2>/dev/null)" != "$1" ] || continue
         has_mark "$2" || continue
-        { printf '%s\n' "$1" >"$file" && save written; } || { refuse "cannot replace the earlier CA in $file; remove that file" && continue; }
+        { write_lines "$file" "$1" && save written; } || { refuse "cannot replace the earlier CA in $file; remove that file" && continue; }
         rm -f "$state/original$name"
         # Without its link, update-ca-certificates passes the new content on to Java.
         case $name in "$system_cas"/*) rm -f "$root/etc/ssl/certs/$(basename "$name" .crt).pem" ;; esac
