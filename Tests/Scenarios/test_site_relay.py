@@ -9,7 +9,7 @@ import tomllib
 import unittest
 import uuid
 
-from harness import PROGRAM, ROOT, Scenario, wait_until
+from harness import PROGRAM, ROOT, Scenario, basic, wait_until
 from machines import Machine
 from networks import Namespace, Network
 from requirements import needs_root, needs_tools
@@ -46,6 +46,9 @@ INVALID_LINES = [
     "node 010.0.0.1",
     "node 10.0.0.1/../x",
     "host -x",
+    "id ../x",
+    "removed .*",
+    "removed 127.0.0.1",
     "registry-ca ';id;'",
     "end\nregistry https late.example",
     "\n".join(f"node 192.168.1.{number}" for number in range(1, 18)),
@@ -103,10 +106,10 @@ class Validation(unittest.TestCase):
     def test_mutations_never_yield_a_special_character(self):
         generator = random.Random(67)
         for _ in range(200):
-            text = list(refresh_data("host a", "node 10.0.0.1", "registry https a.example:1", "go a.example/b", "site-ca QQ=="))
+            text = list(refresh_data("host a", "id 0123456789abcdef", "removed 10.0.0.2", "node 10.0.0.1", "registry https a.example:1", "go a.example/b", "site-ca QQ=="))
             text[generator.randrange(19, len(text))] = generator.choice("$`'\"\\;&|<>(){}[]#@ ./\t\r\n\x01\xff")
             for line in self.validate("".join(text)) or []:
-                self.assertRegex(line, r"^(host|node|registry https|go|site-ca) [\w.:/=]+$")
+                self.assertRegex(line, r"^(host|id|removed|node|registry https|go|site-ca) [\w.:/=]+$")
 
 
 class ShopScenario(Scenario):
@@ -130,7 +133,8 @@ class ShopScenario(Scenario):
         """Sets up a till that has only these client programs."""
         self.lan = Network(self, "192.168.1")
         self.hq = self.host("hq")
-        self.hq.command("setup", "--name", self.hq.place.address, "--modules", "corp.example")
+        output = self.hq.command("setup", "--name", self.hq.place.address, "--modules", "corp.example").stdout
+        self.hq.ci = basic("ci", re.search(r"^token\s+(\S+)", output, re.MULTILINE)[1])
         self.hq.start()
         self.token = re.search(r"edgenode-site-\S+", self.hq.command("site", "add", "oslo").stdout)[0]
         self.first = self.join("oslo-1")
@@ -202,6 +206,7 @@ class Till(ShopScenario):
         self.configure_till(self.first)
         before = self.files()
         self.assertEqual((self.refresh(), self.files()), ("ok", before))
+        self.assertNotIn(":4899", self.till.run("ss -Hltn"))
 
         self.extend_head_office('[[registry.upstream]]\nname = "registry.corp.example:5000"\n')
         self.refresh_until("grep -q registry.corp.example_5000 /etc/containers/registries.conf.d/edgenode.conf")
@@ -277,11 +282,19 @@ class AllClients(ShopScenario):
         own = self.join("oslo-2", self.till)
         self.assertIn(self.till.address, own.client_command)
         self.till.run("systemd-run -q --unit other --socket-property ListenStream=127.0.0.1:4898 true")
-        self.assertIn("the relay on ports 4898 and 4899 did not work", self.till.run(f"{own.client_command} | sh"))
+        self.assertIn("the relay on port 4898 did not work", self.till.run(f"{own.client_command} | sh"))
         self.assertEqual(self.till.run(f"test ! -e {RELAY} && go env GOPROXY").strip(), f"https://127.0.0.1:4890|https://{self.first.place.address}:4890")
         self.till.run("systemctl stop other.socket")
         self.configure_till(own)
         self.assertEqual(self.relay_nodes(), ["127.0.0.1", self.first.place.address])
+
+    def test_the_proxy_is_removed_once_dockerd_is_gone(self):
+        self.open_shop("dockerd", "containerd")
+        self.configure_till(self.first)
+        self.assertIn(":4899", self.till.run("ss -Hltn"))
+        self.till.run("systemctl stop docker docker.socket && rm -r $(command -v dockerd) /etc/docker")
+        self.configure_till(self.first)
+        self.assertNotIn(":4899", self.till.run("ss -Hltn"))
 
     def test_the_relay_keeps_the_earlier_proxy_of_dockerd(self):
         self.open_shop("dockerd", "containerd")
@@ -298,6 +311,13 @@ class AllClients(ShopScenario):
         self.assertEqual(set(re.findall(r"CONNECT (\S+)", proxied)), {"other.example:443"})
         self.assertIn("Proxy-Authorization: Basic dXNlcjpzZWNyZXQ=", proxied)
         self.assertEqual(self.till.run(f"stat -c %a {RELAY}/earlier-proxy"), "600\n")
+
+        # Another user gets no tunnel, also if its socket is closed before the relay looks for it.
+        kiosk = "setpriv --reuid=1500 --regid=1500 --clear-groups"
+        self.assertIn("403", self.till.run(f"! {kiosk} curl -sS -x http://127.0.0.1:4899 https://kiosk.example"))
+        self.till.run(f"""{kiosk} bash -c 'printf "CONNECT kiosk.example:443 HTTP/1.1\\r\\n\\r\\n" >/dev/tcp/127.0.0.1/4899'""")
+        self.till.run("! docker pull other.example/app")
+        self.assertNotIn("kiosk", self.till.get("proxied").decode())
 
         # Without the docker command, uninstall does not restart dockerd, as with running containers.
         self.till.run("mv /usr/bin/docker . && curl -fsS https://localhost:4898/client-config/uninstall | sh && ! ./docker pull later.example/app")

@@ -23,6 +23,7 @@ extension ContainerClientCommand {
         if let hostsDir { try settings.look(in: hostsDir) }
         settings.replacesFiles = choice.replace
         settings.fallsBack = !choice.noFallback
+        settings.scansNetwork = !choice.noScan
         settings.followsSite = choice.into != nil && choice.nodes.url.isEmpty
         if let root = choice.into {
             try ClientScript(Self.client, settings).run(below: root, json: choice.json)
@@ -94,6 +95,8 @@ struct ContainerClientOptions: ParsableArguments {
         false
     @Flag(help: "Do not let the client ask the registry itself if the nodes deny an image or are down.")
     var noFallback = false
+    @Flag(help: "With --into at an enrolled site, do not let the refresh scan the network for a node.")
+    var noScan = false
     @Flag(help: "With --into, print as JSON whether anything was changed.") var json = false
     @OptionGroup var nodes: ClientNodeOptions
 

@@ -147,9 +147,10 @@ struct FleetComponents: Sendable {
 
     /// Adds this node's rollouts and kept images to its status.
     func complete(_ status: inout NodeStatus, joinProblems: [String]) async {
+        let ofSite = parts.persistent.profiles.removals.problems.value + joinProblems
         let (rollouts, problems) = (
             await service.site.progress,
-            await service.problems + joinProblems
+            await service.problems + ofSite
                 + [enrollmentProblem, parts.persistent.profiles.problem.value].compactMap(\.self)
                 + [parts.persistent.settings.problem.value].compactMap(\.self) + clients.problems
         )

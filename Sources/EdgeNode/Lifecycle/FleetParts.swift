@@ -48,6 +48,8 @@ struct FleetParts: FleetNode {
 
 extension ClientMonitor: ClientSetupObserver {}
 
+extension RemovalWatcher: RemovalObserver {}
+
 extension ClusterRuntime: FleetCluster {
     package func holders(of part: Prefetcher.Part) async -> [NodeID] {
         await holders(of: part.digest.map { .blob($0) } ?? .reference(part.name))

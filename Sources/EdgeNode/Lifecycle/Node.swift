@@ -249,6 +249,12 @@ package final class Node: Sendable {
                         reload: { _ = try await reloader.reload() })
                 }
                 group.addTask {
+                    await parts.persistent.profiles.removals.run(
+                        logger: logger, configuration: { parts.configuration },
+                        manifestCount: { parts.clients.manifestCount },
+                        reload: { _ = try await reloader.reload() })
+                }
+                group.addTask {
                     await repair.run(
                         configuration: { parts.configuration }, reload: { _ = try await reloader.reload() })
                 }

@@ -218,6 +218,7 @@ struct ServingComponents: Sendable {
         self.secrets = secrets
         var offer = try ClientSetupProvider(configuration, secrets: secrets)
         offer.fetchNames = { [names = persistent.names] in await names.fetchTable(for: configuration) }
+        offer.removals = persistent.profiles.removals
         clientOffer = offer
         (self.sums, self.configuration, self.clients, self.persistent) = (
             sums, configuration, clients, persistent

@@ -19,6 +19,8 @@ package struct HeadOfficeClient: Sendable {
     package struct Refusal: Error, CustomStringConvertible {
         package let description: String
         var isUnauthorized = false
+
+        var isRemoval: Bool { isUnauthorized && description.contains(SiteProfile.removalNotice) }
     }
 
     private static let sizeLimit = 1 << 20

@@ -17,6 +17,7 @@ package struct ProfileUpdater: Sendable {
     private let rejections = Watched<CertificateRejections?>(nil)
     /// Why the latest profile is not applied, or why its certificate does not serve the site's clients.
     package let problem = Watched<String?>(nil)
+    package let removals = RemovalWatcher()
 
     package init() {}
 
@@ -70,7 +71,10 @@ package struct ProfileUpdater: Sendable {
             if hash != nil { bypass = ProxyBypass() }
             var failure: String?
             let profile = configuration().siteProfile
-            let isCurrent = hash == savedHash.value ?? profile?.hash || hash == profile?.baseHash
+            // A removal does not change the hash, so only a download shows that it was undone.
+            let isRemoved = removals.isNotified || configuration().enrollment?.isRemoved == true
+            let isCurrent =
+                !isRemoved && (hash == savedHash.value ?? profile?.hash || hash == profile?.baseHash)
             let isUnverified = hasVerificationFailed.update { exchange(&$0, with: false) }
             do {
                 var isSaved = false
@@ -90,6 +94,8 @@ package struct ProfileUpdater: Sendable {
                 }
                 failure = try await StateFile.onThread { configuration().uncertifiedAddressProblem }
                 if failure == nil { failure = rejectionProblem }
+            } catch let refusal as HeadOfficeClient.Refusal where refusal.isRemoval {
+                removals.note(isRemoved: true)
             } catch {
                 failure = "failed to apply the site's new profile: \(error)"
             }
@@ -143,6 +149,7 @@ package struct ProfileUpdater: Sendable {
         }
         if next == nil, let failure { throw failure }
         guard let refreshed = next else { return false }
+        removals.note(isRemoved: false)
         // Other sites' removals change the receipt too, and change nothing at this node.
         var active = configuration.enrollment
         active?.profile.additions?.receipt = refreshed.profile.additions?.receipt

@@ -8,6 +8,8 @@ import NodeEnvironment
 import Support
 
 extension SiteEnrollment {
+    var isRemoved: Bool { profile.hasRemoved(key) }
+
     var secret: ClusterSecret {
         get throws {
             guard let secret = try ClusterSecret(bytes: Base64URL.decode(profile.secret) ?? []) else {

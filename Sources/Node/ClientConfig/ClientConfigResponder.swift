@@ -38,6 +38,10 @@ package struct ClientConfigResponder: Responder {
         case "/uninstall":
             observer?.noteUninstall(by: request)
             return .now(.text(.ok, ClientScript(uninstalling: request.ownAddress.map { [$0] } ?? []).text))
+        case "/refresh":
+            if let proof = QueryFields(request.query).values("removed").first, let client = request.client {
+                offer.takeRemovalNotice(proof, from: client)
+            }
         default: break
         }
         return .later {
@@ -47,6 +51,9 @@ package struct ClientConfigResponder: Responder {
                 && (accept ?? "application/json").contains("application/json")
             switch await access.scope(of: request) {
             case .success(let scope):
+                if offer.membership?.isRemoved == true {
+                    return answerAsRemoved(request, offer.metadata(for: scope), isData: isData)
+                }
                 let metadata: ClientSetupInfo
                 do throws(CommandFailure) {
                     metadata = try await offer.withParentNames().metadata(for: scope)
@@ -71,16 +78,33 @@ package struct ClientConfigResponder: Responder {
         }
     }
 
+    private func answerAsRemoved(_ request: Request, _ metadata: ClientSetupInfo, isData: Bool) -> Response {
+        guard request.target == RefreshData.path else {
+            let reason =
+                "this node was removed from its site; use the clients' command that `edgenode tls show` prints on a current node"
+            return .text(Status(410), isData ? reason : ClientScript(refusal: reason).text)
+        }
+        let fields = QueryFields(request.query)
+        guard fields.values("script").isEmpty, !fields.values("refresh").isEmpty else {
+            return refreshData(request, metadata)
+        }
+        // The refresh of release 0.5.0 keeps a node that gives any complete response, even an error.
+        return Response(
+            status: .ok, headers: ["Cache-Control": "no-store"], body: .stream(length: 1, NoBody()))
+    }
+
     private func refreshData(_ request: Request, _ metadata: ClientSetupInfo) -> Response {
-        guard metadata.site != nil, let address = request.ownAddress else {
+        guard let membership = offer.membership, let address = request.ownAddress else {
             return .text(.notFound, "only the nodes of an enrolled site have refresh data")
         }
         // A dockerd without a proxy can use only some of the registries.
         let usable = QueryFields(request.query).values("only").first?.split(separator: ",")
-        observer?.noteSettings(
-            sentTo: request, nodes: metadata.nodes(startingWith: address),
-            registries: metadata.registries.map(\.name).filter { usable?.contains($0[...]) ?? true })
-        let data = RefreshData(metadata, hostName: ProcessInfo.processInfo.hostName)
+        if !membership.isRemoved {
+            observer?.noteSettings(
+                sentTo: request, nodes: metadata.nodes(startingWith: address),
+                registries: metadata.registries.map(\.name).filter { usable?.contains($0[...]) ?? true })
+        }
+        let data = RefreshData(metadata, hostName: ProcessInfo.processInfo.hostName, membership: membership)
         return .text(.ok, data.text, headers: ["Cache-Control": "no-store"])
     }
 
@@ -137,6 +161,10 @@ package struct ClientConfigResponder: Responder {
         guard fields.values("fallback").allSatisfy(["yes", "no"].contains) else {
             throw CommandFailure(.usage, "fallback must be yes or no")
         }
+        guard fields.values("scan").allSatisfy(["yes", "no"].contains) else {
+            throw CommandFailure(.usage, "scan must be yes or no")
+        }
+        settings.scansNetwork = !fields.values("scan").contains("no")
         settings.fallsBack = !fields.values("fallback").contains("no")
         // A refresh sends no credentials, so it would remove the registries that only this user is told.
         settings.followsSite = fields.values("url").isEmpty && !request.bringsCredentials
@@ -151,6 +179,12 @@ package struct ClientConfigResponder: Responder {
                 "eval \"$(curl -fsS \(ShellText.argument("\(settings.nodes[0])\(ClientSetupInfo.path)/go\(query)")))\""
         )
     }
+}
+
+/// Ends before the announced length, so that the server closes the connection.
+private struct NoBody: BodyProducer {
+    func next() async throws -> BodyPart? { nil }
+    func cancelled() {}
 }
 
 extension Request {

@@ -22,6 +22,7 @@ package struct ClientSetupProvider: Sendable {
 
     /// Asks the parents for their names, and returns those that the node then knows.
     package var fetchNames: (@Sendable () async -> NameTable)?
+    package var removals: (any RemovalObserver)?
     package let authority: String?
     private let registryAuthority: String?
     private let site: ClientSetupInfo.Site?
@@ -60,6 +61,14 @@ package struct ClientSetupProvider: Sendable {
         }
         try provider.configuration.checkHeadOfficeNames()
         return provider
+    }
+
+    /// Nil unless the node is enrolled.
+    var membership: SiteMembership? { configuration.enrollment.map { SiteMembership($0, removals) } }
+
+    func takeRemovalNotice(_ proof: String, from address: String) {
+        guard let enrollment = configuration.enrollment else { return }
+        removals?.takeNotice(proof, from: address, to: enrollment)
     }
 
     func buildURL(for url: String) -> String {

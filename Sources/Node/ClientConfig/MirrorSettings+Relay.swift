@@ -36,7 +36,7 @@ extension MirrorSettings {
             if [ "$relay_url" ]; then
             \(try commands(relayed))else
             \(try commands(self))fi
-            finish_relay
+            finish_relay\(scansNetwork ? " scan" : "")
 
             """
     }

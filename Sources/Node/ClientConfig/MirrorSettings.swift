@@ -32,6 +32,8 @@ package struct MirrorSettings: Sendable, Equatable {
     let hasAllRegistries: Bool
     /// Whether the site decides which nodes the clients use. Otherwise the user has chosen them, or has logged in.
     package var followsSite = false
+    /// Whether the refresh may scan the network for a node that has a new address.
+    package var scansNetwork = true
     /// Whether the script replaces other files without asking.
     package var replacesFiles = false
     /// Whether clients ask the registry itself if no node serves an image, also because the policy denies it.

@@ -10,12 +10,17 @@ package struct RefreshData: Sendable {
     package let text: String
 
     /// - Parameter hostName: the machine's name, by which a client looks for the node after its address has changed.
-    package init(_ metadata: ClientSetupInfo, hostName: String) {
+    init(_ metadata: ClientSetupInfo, hostName: String, membership: SiteMembership) {
         var lines = ["edgenode-refresh 1"]
         if let host = try? RegistryHost(hostName.lowercased()), !host.text.contains(":") {
             lines.append("host \(host.text)")
         }
-        lines += (metadata.site?.peers ?? []).filter(Self.isNodeAddress).prefix(16).map { "node \($0)" }
+        let peers = membership.successors + (metadata.site?.peers ?? [])
+        let removed = membership.removedIDs + membership.removedHosts.filter(Self.isNodeAddress)
+        lines.append("id \(membership.id)")
+        lines += removed.prefix(32).map { "removed \($0)" }
+        if membership.hasServedClients { lines.append("served") }
+        lines += peers.filter(Self.isNodeAddress).prefix(16).map { "node \($0)" }
         for registry in metadata.registries where !registry.name.hasPrefix("[") {
             lines.append("registry \(registry.server.hasPrefix("http:") ? "http" : "https") \(registry.name)")
         }

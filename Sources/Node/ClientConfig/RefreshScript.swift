@@ -42,6 +42,7 @@ struct RefreshScript {
             # Refreshes the client settings of edgenode. The client script wrote this file.
             replace='' nodes=''
             \(Self.functions)site_ca_file=\(authority) ca=\(authority) may_extend_ca=\(mayExtend ? "yes" : "''")
+            may_scan=\(secure.scansNetwork ? "yes" : "''")
             update_clients() {
             \(ContainerClient.allCases.flatMap(commands).joined(separator: "\n"))
             }

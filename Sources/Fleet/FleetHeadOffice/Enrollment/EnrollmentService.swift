@@ -106,7 +106,9 @@ package final class EnrollmentService: Sendable {
 
     func profile(ofNode key: String) async throws -> SiteProfile {
         let (base, index) = try await baseProfile(ofNode: key)
-        return completing(base, ofNode: key, from: index)
+        var profile = completing(base, ofNode: key, from: index)
+        profile.removedNodes = index.removedNodes(of: base.site)
+        return profile
     }
 
     /// - Parameter key: nil for the profile that all nodes of the site get.

@@ -169,6 +169,10 @@ package struct SitesResponder: Responder {
     private func profile(_ request: Request) async throws -> Response {
         try service.store.checkReadable()
         guard let login = access.site(of: request) else {
+            if let token = request.siteToken, service.store.read({ $0.hasRemoved(login: token) }) {
+                throw AccessDenial.unauthorized(
+                    reason: "\(SiteProfile.removalNotice); run edgenode join with a new token")
+            }
             throw AccessDenial.unauthorized(
                 reason:
                     "this node is not enrolled, or was removed or replaced; run edgenode join with a new token"

@@ -31,6 +31,8 @@ package struct SiteProfile: Codable, Sendable, Equatable {
     package var certificateVersion: String?
     /// Nil if the head office node runs release 0.4.0, which says nothing about the previous value.
     package var additions: Additions?
+    /// The site's former nodes. Nil if the head office runs release 0.5.0 or earlier.
+    package var removedNodes: [SiteRecord.Node]?
 
     package init(site: SiteRecord, secret: String, parents: [String], signers: [String]) {
         (self.site, self.secret, self.parents, self.signers) = (site, secret, parents, signers)
@@ -41,6 +43,8 @@ package struct SiteProfile: Codable, Sendable, Equatable {
         // `certificateVersion` implies `ca`, without which release 0.4.0 computes the same hash for a shared CA.
         var hashed = self
         hashed.ca = nil
+        // A removal also changes `site`, and release 0.5.0 does not know this field.
+        hashed.removedNodes = nil
         return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))
     }
 

@@ -36,6 +36,7 @@ package final class ClientMonitor: Sendable {
     /// Mirrors of the table's state, which spare most requests its lock.
     let isActive = Atomic(false)
     let hasFailures = Atomic(false)
+    let manifests = Atomic(0)
     private let settings: Mutex<NodeConfiguration>
     private let audience: Mutex<ReleaseAudience>
     /// By rollout: the platforms of clients that its revision lacks, each with the reason.
@@ -135,6 +136,9 @@ package final class ClientMonitor: Sendable {
 
     /// Returns the number of clients that have pulled a rollout's active revision, or nil if it is unknown.
     package func clientCount(of rollout: String) -> Int? { table.withLock { $0.clientCount(of: rollout) } }
+
+    /// The number of manifests that clients have received from this process.
+    package var manifestCount: Int { manifests.load(ordering: .relaxed) }
 
     /// Nil while the monitor is idle.
     package var failedPulls: [FailedPull]? {

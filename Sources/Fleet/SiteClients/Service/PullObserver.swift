@@ -17,6 +17,7 @@ package struct PullObserver: Responder {
         let host: String?
 
         func note(client: String, logins: Set<String> = []) {
+            monitor.manifests.add(1, ordering: .relaxed)
             let now = monitor.now
             monitor.table.withLock { table in
                 table.notePull(of: digest, by: client, logins: logins, host: host, at: now)

@@ -20,6 +20,7 @@ function isNodeAddress(address,    parts, i) {
     for (i = 1; i <= 4; i++) if (parts[i] !~ /^(0|[1-9][0-9]?[0-9]?)$/ || parts[i] + 0 > 255) return 0
     return address !~ /^(0|127|169[.]254)[.]/ && parts[1] + 0 < 224
 }
+function isID(text) { return text ~ /^[0-9a-f]+$/ && length(text) == 16 }
 # Other patterns are ignored. One such as "*" would turn off the checksum database for all modules.
 function isModulePattern(pattern) {
     return pattern ~ "^([*][.][a-z0-9-]+[.])?[a-z0-9][a-z0-9.-]*(/[A-Za-z0-9._~*?+-]+)*$" && length(pattern) <= 200
@@ -34,6 +35,8 @@ NR == 1 { if ($0 != "edgenode-refresh 1") fail("an unknown format"); next }
 isComplete || $0 !~ /^[a-z-]+( [!-~]+)*$/ { fail("an invalid line") }
 $0 == "end" { isComplete = 1 }
 $1 == "host" { keep(NF == 2 && isHostName($2), 1) }
+$1 == "id" { keep(NF == 2 && isID($2), 1) }
+$1 == "removed" { keep(NF == 2 && (isID($2) || isNodeAddress($2)), 32) }
 $1 == "node" { keep(NF == 2 && isNodeAddress($2), 16) }
 $1 == "registry" { keep(NF == 3 && $2 ~ /^https?$/ && isRegistry($3), 256) }
 # Other lists are ignored. A node with "push" would receive the machine's pushes.

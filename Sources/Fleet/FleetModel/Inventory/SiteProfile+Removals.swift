@@ -1,0 +1,50 @@
+import Support
+
+// The nodes that were removed from a site (Sources/Fleet/enrollment.md, "Removed nodes").
+
+extension SiteProfile {
+    /// The start of the head office's 401 response to a node that it has removed. A node that it merely does not know,
+    /// as after a restore, gets another text.
+    package static let removalNotice = "this node was removed from its site"
+
+    package func hasRemoved(_ key: String) -> Bool { removedNodes?.contains { $0.key == key } == true }
+
+    /// The removed nodes by the host of their last address, unless a current node has that host.
+    package var removedNodesByHost: [String: SiteRecord.Node] {
+        let current = Set(site.nodes.compactMap(\.host))
+        var found: [String: SiteRecord.Node] = [:]
+        for node in removedNodes ?? [] {
+            if let host = node.host, !current.contains(host), found[host] == nil { found[host] = node }
+        }
+        return found
+    }
+}
+
+extension SiteRecord.Node {
+    /// Returns the 16 hexadecimal digits by which clients recognize the node with this key.
+    package static func clientID(ofKey key: String) -> String { String("\(Digest(of: key.utf8))".suffix(16)) }
+
+    fileprivate var host: String? {
+        guard let address, let colon = address.lastIndex(of: ":") else { return nil }
+        return String(address[..<colon])
+    }
+}
+
+extension InventoryIndex {
+    /// Returns up to 16 former nodes of a site and of the earlier sites of its name, the newest first.
+    package func removedNodes(of site: SiteRecord) -> [SiteRecord.Node] {
+        var seen = Set(site.nodes.map(\.key))
+        let nodes = allSites(named: site.name).keys.flatMap { allMembers(.site($0)).values.map(\.value.node) }
+        let sorted = nodes.sorted { ($0.enrolled, $0.key) > ($1.enrolled, $1.key) }
+        return Array(sorted.filter { seen.insert($0.key).inserted }.prefix(16))
+    }
+
+    /// Whether this bearer token has belonged to a node, and no longer does.
+    package func hasRemoved(login: String) -> Bool {
+        let field = MemberField.credential(SiteToken.hash(of: login))
+        return members(field).isEmpty
+            && allMembers(field).values.contains {
+                $0.removed || inventory.sites[$0.value.site]?.removed == true
+            }
+    }
+}
