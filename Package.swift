@@ -614,20 +614,30 @@ let folders: KeyValuePairs<String, [Target]> = [
     return target
 }
 
-/// Leaves out the test targets that those in `TEST_TARGETS` do not need, because all of them go into one bundle.
-/// scripts/build-tests.sh sets the variable.
-@MainActor func selected(_ targets: [Target]) -> [Target] {
-    var needed = (Context.environment["TEST_TARGETS"] ?? "").split(separator: " ").map(String.init)
-    guard !needed.isEmpty else { return targets }
-    var names = Set<String>()
-    while let name = needed.popLast() {
-        guard names.insert(name).inserted, let target = targets.first(where: { $0.name == name }) else {
-            continue
-        }
-        for case .targetItem(let dependency, _) in target.dependencies { needed.append(dependency) }
+let targets = folders.flatMap { folder, targets in targets.map { place($0, in: folder) } }
+let targetsByName = Dictionary(uniqueKeysWithValues: targets.map { ($0.name, $0) })
+
+/// Returns the names, and those of all targets that they depend on, directly or not.
+@MainActor func closure(of names: [String]) -> Set<String> {
+    var (found, pending) = (Set<String>(), names)
+    while let name = pending.popLast() {
+        guard found.insert(name).inserted, let target = targetsByName[name] else { continue }
+        for case .targetItem(let dependency, _) in target.dependencies { pending.append(dependency) }
     }
-    return targets.filter { !$0.isTest || names.contains($0.name) }
+    return found
 }
+
+// SwiftPM recompiles a target only when a direct dependency has changed. Its code also depends on the layout of
+// the structs in indirect ones, so an incremental build would crash after one of them has gained a field.
+for target in targets {
+    var indirect = closure(of: [target.name]).subtracting([target.name])
+    for case .targetItem(let dependency, _) in target.dependencies { indirect.remove(dependency) }
+    target.dependencies += dependencies(indirect.sorted())
+}
+
+// All test targets go into one bundle. scripts/build-tests.sh names those that a selection of tests needs.
+let selection = closure(
+    of: (Context.environment["TEST_TARGETS"] ?? "").split(separator: " ").map(String.init))
 
 let package = Package(
     name: "edgenode",
@@ -642,7 +652,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
     ],
-    targets: selected(folders.flatMap { folder, targets in targets.map { place($0, in: folder) } }),
+    targets: targets.filter { !$0.isTest || selection.isEmpty || selection.contains($0.name) },
     // The standard of the precompiled header in scripts/swift-build.sh.
     cxxLanguageStandard: .cxx17
 )
