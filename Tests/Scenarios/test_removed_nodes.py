@@ -36,7 +36,7 @@ class OneNode(SiteScenario):
 
         # A head office that has lost its site list and its key refuses the node too.
         hq.stop()
-        shutil.copytree(data(hq), hq.folder / "saved")
+        shutil.copytree(data(hq), hq.folder / "saved", ignore=shutil.ignore_patterns("*.sock"))
         for path in [*data(hq).rglob("inventory.jsonl*"), data(hq) / "node.key"]:
             path.unlink()
         hq.start()
