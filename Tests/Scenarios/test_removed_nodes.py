@@ -61,6 +61,22 @@ class OneNode(SiteScenario):
         hq.start()
         wait_until(lambda: not self.is_removed(node), "the node is a member again")
 
+    def test_a_node_learns_of_the_removals_from_before_its_upgrade(self) -> None:
+        self.head_office()
+        node = self.enrolled_shop("oslo")
+        self.machine("oslo-2").command("join", node.token)
+        self.site("remove", "oslo", "--node", "oslo-2")
+        path = data(node) / "site/enrollment.json"
+        wait_until(lambda: '"removedNodes":[{' in path.read_text(), "the node saves the profile")
+        node.stop()
+        # Release 0.5.0 does not save this field.
+        saved = json.loads(path.read_text())
+        del saved["profile"]["removedNodes"]
+        path.write_text(json.dumps(saved))
+        (data(node) / "site/identity.copy").unlink()
+        node.start()
+        wait_until(lambda: b"\nremoved " in node.ask("GET", "/client-config/refresh").body, "the refresh data names the removed node", 60)
+
     def test_the_stored_format_opens(self) -> None:
         node = self.machine("box")
         (data(node) / "site").mkdir(parents=True)

@@ -64,6 +64,8 @@ package struct ProfileUpdater: Sendable {
         // The hashes can differ for good, for example if the head office runs a later release.
         var backoff = Backoff(initial: .milliseconds(250), maximum: .seconds(300))
         var bypass = ProxyBypass()
+        // Release 0.5.0 has saved the profile without the removed nodes, which the hash does not cover.
+        var isIncomplete = configuration().siteProfile?.removedNodes == nil
         await PeriodicTask.run(clock: clock) {
             let timeout = max(.seconds(2), configuration().fleet.interval * 4)
             do { try await offered.wait(within: timeout, clock: clock) { $0 != nil } } catch { return nil }
@@ -74,7 +76,8 @@ package struct ProfileUpdater: Sendable {
             // A removal does not change the hash, so only a download shows that it was undone.
             let isRemoved = removals.isNotified || configuration().enrollment?.isRemoved == true
             let isCurrent =
-                !isRemoved && (hash == savedHash.value ?? profile?.hash || hash == profile?.baseHash)
+                !isRemoved && !isIncomplete
+                && (hash == savedHash.value ?? profile?.hash || hash == profile?.baseHash)
             let isUnverified = hasVerificationFailed.update { exchange(&$0, with: false) }
             do {
                 var isSaved = false
@@ -86,6 +89,7 @@ package struct ProfileUpdater: Sendable {
                 } else if !isSaved {
                     isSaved = try await download(
                         for: configuration(), isOffered: hash != nil && !isCurrent, link)
+                    if hash != nil { isIncomplete = false }
                 }
                 if isSaved {
                     try await reload()

@@ -70,7 +70,7 @@ package struct RemovalWatcher: Sendable {
             }
             if hasNewPulls, isSaved { lastPull.update { $0 = .now } }
             let problem =
-                "\(SiteProfile.removalNotice), and its clients use it only if no other node answers; "
+                "\(SiteProfile.removalNotice), and its clients leave it once another node answers; "
                 + "switch it off, or run edgenode join with a new token"
             do {
                 if !isSaved {
