@@ -10,7 +10,7 @@ from sites import ask_tls
 from test_observed_clients import TILL, ClientsScenario, Release, platforms
 from test_site_inventory import InventoryScenario, login
 from test_site_join import data
-from upstreams import Image
+from upstreams import Image, Registry, error
 
 sys.path.insert(0, str(ROOT / "scripts"))
 from bench.simulated_site import Progress, SimulatedSite, offers
@@ -94,6 +94,23 @@ class Platforms(GuestScenario):
         second: Release = self.release("2", "--canary", "shop-a", s390x=large)
         self.hq.stop()
         self.assertEqual(self.get(f"/v2/site/till/blobs/{second.images['arm64'].layer_digest}", TILL), 200)
+
+    def test_a_platform_that_the_registry_cannot_serve_stops_no_canary(self) -> None:
+        registry, release = self.serve(Registry()), Release("1")
+        for image in [*release.images.values(), release]:
+            registry.add("till", "1", image)
+        broken = release.images["s390x"].layer_digest
+        registry.hook = lambda request: error(503, "UNAVAILABLE") if broken in request.path else None
+        self.hq.write("cluster.toml", (self.hq.folder / "cluster.toml").read_text() + registry.table("registry.test"))
+        self.hq.command("reload")
+        self.declare("s390x", TILL, "&registry=docker.io")
+        self.hq.command("rollout", "create", "till", "--to", "shop-*", "--canary", "shop-a", "--from", "registry.test/till:1")
+        self.hq.command("rollout", "wait", "till", "--timeout", "120s")
+        wait_until(lambda: "lacks the clients' platform linux/s390x" in self.health().get("problem", ""), "the site warns")
+        registry.hook = lambda request: None
+        wait_until(lambda: "linux/s390x" not in self.health().get("problem", ""), "the platform is fetched", 60)
+        self.hq.stop()
+        self.assertEqual(self.get(f"/v2/registry.test/till/blobs/{broken}"), 200)
 
     def test_the_stored_claims_apply(self) -> None:
         self.shop.stop()
