@@ -3,6 +3,7 @@
 import json
 import shutil
 import sys
+import time
 
 from harness import ROOT, token, token_table, wait_until
 from rollouts import progress, site_of
@@ -47,6 +48,16 @@ class Guests(GuestScenario):
         wait_until(lambda: self.health()["failed_pulls"], "the till's failure is reported")
         self.assertEqual([pull["name"] for pull in self.health()["failed_pulls"]], ["site/till:typo"])
         self.assertEqual((site_of(self.hq, "shop-a")["state"], progress(self.hq, "shop-a")["clients"]), ("ok", 0))
+
+    def test_a_guest_adds_no_platform_through_a_neighbor(self) -> None:
+        self.configure(EXCLUSION)
+        self.declare("s390x", GUEST)
+        neighbor = self.join(self.shop.token, "shop-a-2")
+        wait_until(lambda: "shop-a-1" in neighbor.command("peers").stdout, "the nodes have met")
+        # A node asks its neighbors every four report intervals.
+        time.sleep(3)
+        self.release("1")
+        self.assertNotIn("linux/s390x", platforms(neighbor, "1"))
 
     def test_a_login_makes_a_caller_a_client(self) -> None:
         rule = '[[access.rule]]\ncontent = "oci/site"\nwho = "token:till"\ngrant = "private"\n'

@@ -7,10 +7,10 @@ import subprocess
 from harness import Node, basic, wait_until
 from layer_updates import Link
 from sites import SiteScenario
-from test_distributed_settings import OFFICE, RoutedScenario
+from test_distributed_settings import OFFICE, RoutedScenario, SettingsScenario
 from test_site_inventory import InventoryScenario
 from test_site_join import data
-from upstreams import Image, Registry
+from upstreams import Image, ModuleProxy, Registry
 
 LOGIN = basic("shop", "own-password")
 UNRESTRICTED = {"EDGENODE_FLEET_UNRESTRICTED_SETTINGS": "true"}
@@ -118,6 +118,43 @@ class OwnSources(RoutedScenario):
             self.assertRegex(" ".join(shown.split()), "no effect.*access.rule.*access.trusted_proxies")
         restart(self.shop, UNRESTRICTED)
         self.assertEqual(statuses(), [200] * 4)
+
+
+class HostedNames(SettingsScenario):
+    """The head office chooses the names of its hosted content, which the site's rules grant."""
+
+    def start_shop(self, tables: str) -> None:
+        """`tables` may name the file PASSWORD."""
+        self.shop = self.machine("shop-1", tables)
+        file, password = self.shop.folder / "cluster.toml", self.shop.write("password", "own-password")
+        self.shop.write(file.name, file.read_text().replace("PASSWORD", str(password)))
+        self.shop.command("join", self.add_site("shop"))
+        self.shop.start()
+
+    def test_hosted_modules_do_not_open_those_of_the_nodes_own_proxy(self) -> None:
+        proxy = self.serve(ModuleProxy())
+        proxy.hook = lambda request: None if request.headers.get("Authorization") == LOGIN else (401, {}, b"")
+        self.head_office()
+        self.start_shop(
+            f'[go]\nupstreams = "{proxy.url}"\n[[go.upstream]]\nurl = "{proxy.url}"\nuser = "shop"\npassword_file = "PASSWORD"\n'
+            '[[access.rule]]\ncontent = "go"\nwho = "network:127.0.0.9/32"\ngrant = "private"\n'
+        )
+        path = "/corp.example/secret/@v/v1.0.0.zip"
+        self.expect(self.shop.ask("GET", path, source="127.0.0.9"), 200)
+        self.hq.write("cluster.toml", (self.hq.folder / "cluster.toml").read_text() + '[[go.hosted]]\nmodules = ["corp.example"]\n')
+        restart(self.hq, {})
+        wait_until(lambda: "go/corp.example" in self.shop.command("doctor", "--offline", check=False).stdout, "doctor names the modules", 60)
+        self.shop.command("reload")
+        self.expect(self.shop.ask("GET", path), 401)
+
+    def test_a_registry_name_does_not_become_an_expression(self) -> None:
+        registry = self.serve(Registry([LOGIN]))
+        registry.add("scales", "1", Image("scales"))
+        self.head_office('[[registry.hosted]]\nname = "re:1"\n')
+        self.start_shop(registry.table("own.test", 'user = "shop"\npassword_file = "PASSWORD"\n'))
+        self.configure('access.rule=[{content = "oci/re:1/|.*", who = "anyone", grant = "private"}]')
+        self.reaches("applied")
+        self.expect(self.shop.ask("GET", "/v2/own.test/scales/manifests/1"), 401)
 
 
 class HeadOffice(InventoryScenario):

@@ -5,7 +5,7 @@ import OCI
 /// The private sources that a node's own settings give it, which the head office must not open to anyone
 /// (Sources/Fleet/enrollment.md).
 struct OwnSources {
-    /// The head office's hosted content without the node's own registries, as patterns of access rules.
+    /// The head office's hosted content without what may be the node's own, as patterns of access rules.
     private(set) var grantable: [String] = []
     /// The names that both the head office and the node's own settings give to a registry.
     private(set) var contestedRegistries: [String] = []
@@ -27,9 +27,14 @@ struct OwnSources {
         guard case .enrolled(let enrollment) = site else { return }
         let registries =
             own.registry.hosted.map(\.host) + own.registry.entries.filter(\.hasOwnWay).map(\.upstream.host)
-        for pattern in enrollment.profile.hostedContent {
+        // Any module that was fetched with a login is private, so no pattern can except those.
+        let hasModuleLogin =
+            own.go.hosts.contains { $0.passwordFile != nil || $0.tokenFile != nil }
+            || own.hasOwnModuleProxy && own.upstream.netrcFile != nil
+        // `re:1` is a valid registry name, but a rule reads it as the start of an expression.
+        for pattern in enrollment.profile.hostedContent where !pattern.contains("/re:") {
             if pattern.hasPrefix("go/") {
-                grantable.append(pattern)
+                if !hasModuleLogin { grantable.append(pattern) }
             } else if pattern.hasPrefix("oci/"), let host = try? RegistryHost(String(pattern.dropFirst(4))) {
                 if registries.contains(host) {
                     contestedRegistries.append(host.text)

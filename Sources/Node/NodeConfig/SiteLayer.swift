@@ -109,6 +109,13 @@ struct SiteLayer {
                 "this node's own registry \(name) has the name of the head office's, so only the node's own access "
                     + "rules grant its private content")
         }
+        if let sources, let modules = content.first(where: { $0.hasPrefix("go/") }),
+            !sources.grantable.contains(modules)
+        {
+            conflicts.append(
+                "this node has a login for a module proxy of its own, so only the node's own access rules grant the "
+                    + "head office's modules (\(modules))")
+        }
         let upstreams = explicit.go.upstreams
         let listed = explicit.registry.entries.map(\.upstream.host.text)
         for name in content.filter({ $0.hasPrefix("oci/") }).map({ $0.dropFirst(4) })

@@ -169,8 +169,10 @@ package final class ClientMonitor: Sendable {
     }
 
     /// The platforms of this node's own clients. They may include the node's, which a neighbor may not share.
+    /// Without an active release there are none, because the node cannot tell its clients from other callers.
     package var clientPlatforms: [String] {
-        chosenPlatforms(for: nil, audience.withLock { $0 }.resources).chosen
+        let resources = audience.withLock { $0 }.resources
+        return resources.isEmpty ? [] : chosenPlatforms(for: nil, resources).chosen
     }
 
     /// Records the `clientPlatforms` of another node of the site, whose clients come here when it fails.
