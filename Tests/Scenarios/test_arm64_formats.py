@@ -44,6 +44,7 @@ SCENARIOS = {
         "test_chart_office.Keys.test_a_new_volume_gets_the_keys_of_a_saved_secret",
     ],
     "head-office-nodes": ["test_second_node.SecondNode.test_its_token_expires_and_those_of_sites_outlast_the_new_name"],
+    "head-office-tokens": ["test_node_tokens.Tokens.test_the_stored_formats_open"],
     "holds": ["test_protection.Pins.test_the_released_name_sets_and_owners_are_read"],
     "hosted-log": ["test_hosted_upgrade.ReleasedLog", "test_backup.OneNode.test_a_released_backup_is_restored"],
     "identity-copy": ["test_identity_recovery.DamagedFiles.test_the_released_copies_open"],
@@ -65,6 +66,7 @@ SCENARIOS = {
     "rollout-history and rollout-withdrawn": ["test_revisions.History.test_stored_formats_open"],
     "runners": ["test_release_runner.Runner.test_the_released_formats_open"],
     "saved-proxy": ["test_repeated_enrollment.Repetition.test_a_released_enrollment_has_its_proxy"],
+    "signed-directory": ["test_package_signing.Offline.test_the_stored_directory_is_published"],
     "signed-package": ["test_upgrade_rollout.Signatures.test_a_released_signature_covers_the_version_the_architecture_and_the_layer"],
     "site-authority": [
         "test_site_authority.Nodes.test_a_released_enrollment_serves_its_certificate",
