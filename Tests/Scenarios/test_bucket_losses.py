@@ -80,9 +80,13 @@ class Segments(BucketScenario):
             node = self.office(FAST + COLLECT)
             self.assertIn("lost segments", self.refused(node, 69, "gc"))
             self.assertIsNotNone(self.s3.get(self.blob_key(self.kept.layer_digest)))
-            self.refused(self.office(node=first) if is_restarted else first, 1, "verify")
             if is_restarted:
+                self.refused(self.office(node=first), 1, "verify")
                 node.command("bucket", "accept-loss")
+            else:
+                # While the command checks the blobs, the node may repair the log by itself. Both raise the alarm.
+                first.command("verify", check=False)
+                self.assertIn("has lost the records", first.command("alarms").stdout)
             self.assert_whole()
 
     def test_expired_objects_stop_garbage_collection(self):
