@@ -10,8 +10,9 @@ from ports import free_port
 from rollouts import FAST, progress, site_of
 from sites import ask_tls
 from test_head_office import data, revisions, rollout, sites
-from test_receipts import RestoreScenario, pending, receipt, recovery
+from test_receipts import SELF, RestoreScenario, pending, receipt, recovery
 from test_site_join import authority, enrollment
+from upstreams import Image
 
 FIXTURE = ROOT / "Tests/Data/releases/recovery"
 CAPACITY = 'set store.capacity = "7GiB"'
@@ -195,6 +196,64 @@ class Decisions(RecoveryScenario):
         hq.command("fleet", "approve", "--all")
         self.assertEqual((sites(hq), revisions(hq)), (["oslo"], {"till": 1}))
         self.assertIn("7GiB", words(hq, "site", "config", "--all"))
+
+
+class Strangers(RecoveryScenario):
+    """What the nodes of a restored copy get from an open recovery."""
+
+    def switch_to_a_copy(self) -> None:
+        self.back_up()
+        self.take_snapshot("production")
+        self.lose_and_restore()
+
+    def test_a_rejected_removal_gives_the_name_back(self) -> None:
+        hq = self.head_office()
+        real = self.join(self.site("add", "shop-*", "--imaging")["token"], "shop-a")
+        self.settles(real)
+        real.stop()
+        self.switch_to_a_copy()
+        self.site("remove", "shop-a")
+        stranger = self.join(self.add_site("shop-a"), "stranger")
+        self.settles(stranger)
+        self.revert("production")
+
+        hq.command("fleet", "recover")
+        self.waits_for(1)
+        profile = json.loads(self.expect(hq.ask("GET", SELF, f"Bearer {enrollment(stranger)['login']}"), 200).body)
+        self.assertEqual(profile["removedNodes"], [])
+        hq.command("fleet", "reject", "--all")
+        self.assertEqual((self.is_admitted(real), self.is_admitted(stranger), self.nodes("shop-a")), (True, False, {"shop-a": False}))
+
+    def test_a_new_site_gets_its_wider_scope_only_with_approval(self) -> None:
+        hq = self.head_office(options=("--site-scope", "rollouts"))
+        self.switch_to_a_copy()
+        stranger = self.enrolled_shop("x", "--scope", "all")
+        self.settles(stranger)
+        self.revert("production")
+        self.expect(hq.push("site/secret", "1", Image("secret"), hq.ci), 201)
+        pull = partial(hq.ask, "GET", "/v2/site/secret/manifests/1", f"Bearer {enrollment(stranger)['login']}")
+
+        hq.command("fleet", "recover")
+        self.assertEqual(list(self.waits_for(1)), ["for x: set scope.mode = all"])
+        self.assertEqual((self.is_admitted(stranger), pull().status), (True, 403))
+        hq.command("fleet", "approve", "--all")
+        self.expect(pull(), 200)
+
+    def test_a_site_does_not_learn_a_returned_nodes_public_address(self) -> None:
+        hq = self.head_office()
+        real = self.enrolled_shop("oslo")
+        # Only the head office and the stranger run from here on, so nothing connects to the address.
+        real.stop()
+        self.switch_to_a_copy()
+        stranger = self.join(real.token, "stranger", more='[cluster]\nadvertise = "203.0.113.9:4891"\n')
+        self.settles(stranger)
+        self.assertIn(b"203.0.113.9", hq.ask("GET", SELF, f"Bearer {enrollment(real)['login']}").body)
+        self.revert("production")
+
+        hq.command("fleet", "recover")
+        wait_until(lambda: self.is_admitted(stranger), "the node returns", 60)
+        nodes = json.loads(hq.ask("GET", SELF, f"Bearer {enrollment(real)['login']}").body)["site"]["nodes"]
+        self.assertEqual({node["name"]: "address" in node for node in nodes}, {"oslo-1": True, "stranger": False})
 
 
 class Window(RecoveryScenario):

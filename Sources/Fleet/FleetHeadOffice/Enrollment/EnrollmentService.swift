@@ -149,6 +149,7 @@ package final class EnrollmentService: Sendable {
                 throw JoinRefusal.site(SiteDirectory.suspensionReason)
             }
             record.nodes.removeAll { index.isSuspended(node: $0.key) }
+            record.hideRemoteAddresses(ofReturned: index.hasReturned(node:))
             var authority = index.authority(ofSite: id)
             if !isApproved, let own = retained(byNode: key, in: index)?.settings {
                 site = own.applied(to: site, id: id)

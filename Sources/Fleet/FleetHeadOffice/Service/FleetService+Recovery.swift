@@ -98,7 +98,8 @@ extension FleetService {
             }
             try await self.store.merge { current in
                 var records = current.dismissing(Array(changes.keys))
-                if approves { records.merge(current.applying(Array(changes.values))) }
+                let decided = Array(changes.values)
+                records.merge(approves ? current.applying(decided) : current.rejecting(decided))
                 return records
             }
             return changes.map { index.status(of: $1, id: $0) }.sorted { $0.description < $1.description }

@@ -64,6 +64,19 @@ extension InventoryIndex {
         return records
     }
 
+    /// Returns the records that remove the sites which have returned in the place of those whose removal is rejected.
+    /// A receipt states the age of its site, so that site could otherwise keep the name.
+    package func rejecting(_ changes: [ReturnedChange]) -> Inventory {
+        let kept = Set(changes.compactMap(\.removal).filter { $0.kind == .site }.map(\.id))
+        var records = Inventory()
+        for name in kept.compactMap({ inventory.sites[$0]?.value.name }) {
+            for (id, site) in allSites(named: name) where !site.removed && !kept.contains(id) {
+                records.merge(applying(removal: Removal(kind: .site, id: id, owner: id, subject: name)))
+            }
+        }
+        return records
+    }
+
     func applying(settings: [ReturnedChange.Setting]) -> Inventory {
         var records = Inventory()
         // Two writes of one field would count as a conflict.

@@ -30,7 +30,11 @@ package struct ReceiptReview: Sendable {
         if isNewSite, claimed.sites[id]?.removed == false {
             accepted.sites[id] = claimed.sites[id]
             accepted.baselines.orEmpty[id] = claimed.baselines?[id]
-            if known[scopeOf: id] == nil { accepted[scopeOf: id] = claimed[scopeOf: id] }
+            // A wider scope and the patterns wait for approval, as fields.
+            if known[scopeOf: id] == nil, var scope = claimed[scopeOf: id], scope.value.mode == .rollouts {
+                scope.value.patterns = []
+                accepted[scopeOf: id] = scope
+            }
         }
         if let authority = claimed.authorities?[id], !authority.removed, !isNameTaken {
             if known.authorities?[id] == nil,
@@ -52,7 +56,9 @@ package struct ReceiptReview: Sendable {
             } else {
                 let isOfSite = name.hasPrefix(Inventory.Site.prefix) || name.hasPrefix(SiteScope.prefix)
                 guard isOwn, isOfSite || isOfAuthority else { continue }
-                if isOfAuthority ? accepted.authorities != nil : isNewSite {
+                if isOfAuthority
+                    ? accepted.authorities != nil : isNewSite && !name.hasPrefix(SiteScope.prefix)
+                {
                     accepted.fields.orEmpty[writeID] = write
                     continue
                 }
