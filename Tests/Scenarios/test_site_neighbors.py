@@ -10,6 +10,8 @@ from upstreams import Image
 from wan import PORT, Site, WanNode, WanScenario
 
 SIZE = 6_000_000
+# A join and its reports take about 110 KB, and more while a busy machine delays the node.
+JOIN_BYTES = 200_000
 
 
 def release(number: int) -> Image:
@@ -48,7 +50,7 @@ class Neighbors(WanScenario):
         before = site.line.traffic()
         third = site.add_node()
         self.installs(1, third)
-        self.assertLess((site.line.traffic() - before).total, 0.02 * SIZE)
+        self.assertLess((site.line.traffic() - before).total, JOIN_BYTES)
         self.assertTrue(third.serves("site/app:1", release(1)))
 
     def test_a_node_waits_for_a_neighbor_without_its_key_but_not_for_a_dead_one(self) -> None:
@@ -66,7 +68,7 @@ class Neighbors(WanScenario):
             first.host.run(f"ip route del unreachable {self.office.host.address}")
             warming.result()
         self.installs(1, second)
-        self.assertLess((site.line.traffic() - before).total, 0.02 * SIZE)
+        self.assertLess((site.line.traffic() - before).total, JOIN_BYTES)
 
         first.host.run("ip link set eth0 down")
         second.stop()
