@@ -179,7 +179,7 @@ struct ClientConfigResponderTests {
         // A machine with podman and go.
         let programs = folder.path + "/bin"
         for name in ["podman", "go"] { _ = try folder.write("", to: "bin/" + name, mode: 0o755) }
-        for name in ["cat", "awk", "mkdir", "cp"] {
+        for name in ["cat", "awk", "mkdir", "cp", "mv", "rm", "sort", "sed", "grep"] {
             _ = try folder.write(
                 "#!/bin/sh\nexec /usr/bin/env -i PATH=/usr/bin:/bin \(name) \"$@\"\n", to: "bin/" + name,
                 mode: 0o755)
