@@ -11,16 +11,15 @@ final class BackgroundBlobSource: VerifiableBlobSource {
 
     init(_ row: BlobRow) { (digest, size) = (row.digest, row.size) }
 
-    /// - Parameter makeSource: runs under the lock that `close` takes, and returns nil if the file is missing.
+    /// - Parameter makeSource: returns nil if the file is missing.
     /// - Returns: whether the file was opened.
     func open(_ makeSource: () throws -> FileBlobSource?) throws -> Bool {
-        try source.withLock { source in
-            source = try makeSource()
-            return source != nil
-        }
+        let opened = try makeSource()
+        source.withLock { $0 = opened }
+        return opened != nil
     }
 
-    /// Closes the file, after the read that is in progress.
+    /// Closes the file, or lets the read that is in progress close it. Does not wait for that read.
     func close() { source.withLock { $0 = nil } }
 
     /// - Throws: `ChunkingError.stopped` once the file is closed.
@@ -34,9 +33,7 @@ final class BackgroundBlobSource: VerifiableBlobSource {
     }
 
     private func withSource<Value: Sendable>(_ body: (FileBlobSource) throws -> Value) throws -> Value {
-        try source.withLock { source in
-            guard let open = source else { throw ChunkingError.stopped }
-            return try body(open)
-        }
+        guard let open = source.withLock({ $0 }) else { throw ChunkingError.stopped }
+        return try body(open)
     }
 }

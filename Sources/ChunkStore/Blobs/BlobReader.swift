@@ -104,7 +104,6 @@ final class BlobReader: Sendable {
     /// Opens a whole file for background work. Returns nil if the file is missing. Blocks.
     func source(of row: BlobRow) throws -> BackgroundBlobSource? {
         let source = BackgroundBlobSource(row)
-        // Register it first, so that an eviction either closes the file or has already deleted it.
         weakSources.withLock { sources in
             sources.removeAll { $0.source == nil }
             sources.append(WeakSource(source: source))
@@ -114,7 +113,11 @@ final class BlobReader: Sendable {
                 FileBlobSource(digest: row.digest, size: row.size, file: $0, files: environment.files)
             }
         }
-        return isOpen ? source : nil
+        // An eviction during the opening had nothing to close, but has deleted the file.
+        let size = try storing { () throws(FileError) in
+            try environment.files.size(at: environment.layout.blob(row.digest))
+        }
+        return isOpen && size != nil ? source : nil
     }
 
     /// Returns the sources through which background work is reading a blob.
