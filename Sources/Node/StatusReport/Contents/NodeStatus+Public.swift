@@ -33,6 +33,7 @@ extension NodeStatus {
                 rollouts: site.rollouts.mapValues { $0.hidingFailure(behind: Self.hiddenMessage) },
                 problems: site.problems.map { _ in "a problem with rollouts: \(Self.hiddenMessage)" })
         }
+        view.site?.recovery = site?.recovery.map { _ in "recovery: \(Self.hiddenMessage)" }
         view.site?.failedPulls = site?.failedPulls?.map { $0.hiding(behind: Self.hiddenMessage) }
         view.keep = keep.map {
             Keep(
