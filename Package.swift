@@ -163,7 +163,7 @@ let cache: [Target] = [
 ]
 
 let hosted: [Target] = [
-    library("HostedLog", ["Support", "OrderedCollections"]),
+    library("HostedLog", ["Support", "OrderedCollections"], optimized),
     library(
         "BucketStore",
         [
@@ -541,7 +541,7 @@ let testSuites: [Target] = [
             "Support", "Bandwidth", "OCI", "Routing", "Holds", "Prefetch", "NodeConfig", "StatusReport",
             "Selectors", "Warming", "Logging", "NodeTestSupport", "ServerTesting",
         ]),
-    tests("HostedLogTests", ["Support", "HostedLog", "ServerTesting"]),
+    tests("HostedLogTests", ["Support", "HostedLog", "ServerTesting"], optimized),
     tests(
         "HostingTests",
         [
@@ -628,7 +628,7 @@ let targetsByName = Dictionary(uniqueKeysWithValues: targets.map { ($0.name, $0)
 }
 
 // SwiftPM recompiles a target only when a direct dependency has changed. Its code also depends on the layout of
-// the structs in indirect ones, so an incremental build would crash after one of them has gained a field.
+// the structs in indirect ones, so the program would crash after one of them has gained a field.
 for target in targets {
     var indirect = closure(of: [target.name]).subtracting([target.name])
     for case .targetItem(let dependency, _) in target.dependencies { indirect.remove(dependency) }
