@@ -38,7 +38,7 @@ build_and_fetch() {
     set +m
     trap 'kill -- "-$fetch" 2>/dev/null || true; wait' EXIT
     say "== Building edgenode without optimization. The first build takes several minutes; make test reuses it."
-    WHOLE_MODULE=true "$root/scripts/swift-build.sh" debug --product edgenode
+    "$root/scripts/swift-build.sh" debug --product edgenode
     ! kill -0 "$fetch" 2>/dev/null || say "waiting for the demo's downloads (see $cache/demo.log)"
     local status=0
     wait "$fetch" || status=$?

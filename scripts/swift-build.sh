@@ -11,19 +11,11 @@ flags=(-c "$configuration" --disable-index-store -debug-info-format none "$@")
 case $configuration in
 debug)
     optimization=-O0
-    # Compiling each module as a whole takes less CPU time, but is not incremental. CI and `make demo` choose that for
-    # their first build. An existing build keeps its mode, because a change would recompile everything.
-    if [ ! -e .build/debug ] && [[ ${CI:-} = true || ${WHOLE_MODULE:-} = true ]]; then
-        mkdir -p .build
-        touch .build/whole-module
-    fi
-    if [ -e .build/whole-module ]; then
-        flags+=(-Xswiftc -whole-module-optimization -Xswiftc -disable-batch-mode -Xswiftc -num-threads -Xswiftc "$(nproc)")
-        # A separate job for the .swiftmodule would check all declarations twice, and SwiftPM waits for both jobs.
-        flags+=(-Xswiftc -no-emit-module-separately-wmo)
-        [ "${CI:-}" = true ] || [ ! -e .build/debug/edgenode ] ||
-            say "note: changed modules are recompiled as a whole. For incremental builds, remove .build/whole-module."
-    fi
+    # Each module is compiled as a whole, which takes less CPU time. The incremental mode also misses that a struct of
+    # another module has changed its size through a nested struct, and the program then crashes.
+    flags+=(-Xswiftc -whole-module-optimization -Xswiftc -disable-batch-mode -Xswiftc -num-threads -Xswiftc "$(nproc)")
+    # A separate job for the .swiftmodule would check all declarations twice, and SwiftPM waits for both jobs.
+    flags+=(-Xswiftc -no-emit-module-separately-wmo)
     ;;
 release)
     optimization=-O2
@@ -64,7 +56,7 @@ prepare_pch() {
 swift_build() {
     env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u MAKEOVERRIDES -u MAKE_TERMOUT -u MAKE_TERMERR -u SHLVL -u OLDPWD -u _ \
         -u only -u config -u sections -u quick -u options -u arch -u prefix -u DESTDIR -u EDGENODE_SOAK \
-        -u minutes -u CI -u WHOLE_MODULE -u SWIFT_BACKTRACE \
+        -u minutes -u CI -u SWIFT_BACKTRACE \
         swift build "${flags[@]}" "$@"
 }
 

@@ -61,20 +61,13 @@ class DemoBuild(unittest.TestCase):
         self.assertRegex(output, "swift build -c debug .*-whole-module-optimization")
         self.assertIn(f"demo.story {self.root}/.build/debug/edgenode ", output)
 
-    def test_an_incremental_build_keeps_its_mode(self):
-        (self.root / ".build/debug").mkdir(parents=True)
-        self.assertNotIn("whole-module", self.demo())
-
-    def test_ci_and_other_builds_share_the_mode_of_the_first(self):
-        self.program("bin/swift", '[ "$1" = build ] && mkdir -p .build/debug && echo "$* $CI"')
-
-        def build(ci):
-            return subprocess.check_output(["scripts/swift-build.sh", "debug"], cwd=self.root, env={**self.environment, "CI": ci}, text=True)
-
-        for first, second in ("true", ""), ("", "true"):
-            command = build(first)
-            self.assertEqual((build(second), "whole-module" in command), (command, bool(first)))
-            shutil.rmtree(self.root / ".build")
+    def test_ci_builds_with_the_same_flags_and_environment(self):
+        self.program("bin/swift", '[ "$1" = build ] && echo "$* $CI"')
+        commands = {
+            subprocess.check_output(["scripts/swift-build.sh", "debug"], cwd=self.root, env={**self.environment, "CI": ci})
+            for ci in ("", "true")
+        }
+        self.assertEqual(len(commands), 1, commands)
 
     def test_a_failed_download_is_shown(self):
         self.program("scripts/setup-demo.sh", "echo $$ >fifo; echo unreachable; exit 1")
