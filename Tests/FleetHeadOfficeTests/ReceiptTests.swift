@@ -1,9 +1,9 @@
-import FleetModel
 import Gossip
 import Support
 import Testing
 
 @testable import FleetHeadOffice
+@testable import FleetModel
 
 extension TestOffice {
     fileprivate func receipt(_ name: String) throws -> SiteReceipt {
@@ -127,6 +127,26 @@ struct ReceiptTests {
         #expect(restored.waiting.isEmpty)
         #expect(restored.nodes == ["oslo": [approves ? "other" : "oslo-1"]])
         #expect(restored.index.directory.suspendedKeys.isEmpty)
+    }
+
+    @Test(arguments: [true, false]) func aReceiptCannotClaimASuspendedNode(byKey: Bool) throws {
+        var office = TestOffice()
+        try office.open("oslo")
+        var restored = office
+        let real = try #require(office.index.inventory.members.values.first).value
+        office.now = 1500
+        try office.apply(.remove, "oslo")
+        try office.enroll("other", try office.apply(.add, "oslo"))
+        let receipt = try office.receipt("oslo")
+        try restored.take(receipt)
+
+        var forged = real
+        forged.site = receipt.site
+        if byKey { forged.credential = nil } else { forged.node.key = "another key" }
+        var records = receipt.records
+        records.members["forged"] = Inventory.Entry(forged, now: 1500)
+        try restored.take(SiteReceipt(site: receipt.site, records: records, removals: receipt.removals))
+        #expect(restored.index.inventory.members["forged"] == nil)
     }
 
     @Test func aRemovedNodeThatReturnsLaterIsSuspended() throws {

@@ -127,12 +127,23 @@ package struct ReceiptReview: Sendable {
         records.members = claimed.members.filter { id, entry in
             let member = entry.value
             guard !entry.removed, member.site == receipt.site, known.sites[id] == nil else { return false }
+            // A backup has the hashes of the logins, with which it could move their nodes to a site of its own.
+            let written = claimed.fields.orEmpty.values.map(\.value).filter {
+                $0.owner == id && $0.name == "node.credential"
+            }
+            let logins = ([member.credential] + written.map(\.text)).compactMap { $0 }
+            let holders = logins.flatMap { index.allMembers(.credential($0)).values }
+            guard holders.allSatisfy({ $0.removed || $0.value.node.key == member.node.key }) else {
+                return false
+            }
             if let old = known.members[id] {
                 return !old.removed && old.value.site == member.site && old.value.node.key == key
                     && member.node.key == key
             }
             return member.node.key == key
-                || index.member(key: member.node.key)?.value.value.isReadmitted != false
+                || index.allMembers(.key(member.node.key)).values.allSatisfy {
+                    $0.removed || $0.value.isReadmitted
+                }
         }
         for id in records.members.keys {
             records.baselines.orEmpty[id] = claimed.baselines?[id]
