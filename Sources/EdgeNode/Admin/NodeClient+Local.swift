@@ -19,6 +19,12 @@ extension NodeClient {
     static func forNode(of configuration: NodeConfiguration) throws -> NodeClient {
         do {
             if let running = try configuration.nodeIfRunning() { return running }
+            // On a full disk, a node can create its socket but not its run file.
+            let folder = DataDirectory(configuration.node.dataDirectory)
+            let socket = ControlSocket(in: folder)
+            if socket.isListening {
+                return NodeClient(base: socket.url, check: ListenerCheck(folder), socket: socket)
+            }
         } catch {
             // Users who cannot read the node's files can still use its client address.
             guard error.status == .noPermission else { throw error }
