@@ -27,6 +27,8 @@ package enum PeerRequest: Hashable, Sendable {
     case hosting([UInt8])
     /// A message about layer deltas. Its bytes are opaque to this layer.
     case layerDelta([UInt8])
+    /// A message for a service of a higher layer. Its bytes are opaque to this layer.
+    case service(PeerService, [UInt8])
 
     package static let chunkLimit = 1024
     /// The maximum size of a request in bytes.
@@ -77,6 +79,9 @@ package enum PeerRequest: Hashable, Sendable {
         case .hosting(let bytes):
             writer.write(UInt8(14))
             writer.write(bytes)
+        case .service(let service, let bytes):
+            writer.write(service.rawValue)
+            writer.write(bytes)
         }
         return writer.bytes
     }
@@ -119,7 +124,7 @@ package enum PeerRequest: Hashable, Sendable {
         case 10: return .tunnel(try TunneledRequest(from: &reader))
         case 14: return .hosting(Array(reader.rest))
         case 15: return .layerDelta(Array(reader.rest))
-        default: return nil
+        case let type: return PeerService(rawValue: type).map { .service($0, Array(reader.rest)) }
         }
     }
 

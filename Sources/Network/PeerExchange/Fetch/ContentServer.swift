@@ -12,15 +12,17 @@ package final class ContentServer: Sendable {
     private let streamsAtOnce: Int
     private let pace: UploadRateLimiter
     private let revocations: RevocationAge?
+    private let services: PeerServices
     private let running = Mutex(0)
     private let desk = TunneledRequestQueue()
     private let logger: Logger
 
     package init(
         content: any LocalContent, pieceLists: PieceListStore, credentials: ClusterCredentials,
-        limits: SessionLimits,
+        limits: SessionLimits, services: PeerServices = PeerServices(),
         revocations: RevocationAge? = nil, logger: Logger
     ) {
+        self.services = services
         self.revocations = revocations
         self.content = content
         self.pieceLists = pieceLists
@@ -60,6 +62,7 @@ package final class ContentServer: Sendable {
                     return .denied("hosted content requires the cluster role `private`")
                 }
                 return await content.hosting(bytes, for: peer)
+            case .service(let service, let bytes): return await services.answer(service, bytes, for: peer)
             case .statement(let name):
                 guard isTrusted else {
                     return .denied(

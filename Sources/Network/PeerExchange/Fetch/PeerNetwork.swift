@@ -26,6 +26,7 @@ package final class PeerNetwork: Sendable {
 
     package let gossip: GossipService
     package let counters: ExchangeCounters
+    package let services = PeerServices()
     let caller: any PeerCaller
     private let pieceLists: PieceListStore
     let revocations: RevocationAge?

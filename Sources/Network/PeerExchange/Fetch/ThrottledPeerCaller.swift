@@ -188,7 +188,7 @@ extension PeerRequest {
         switch self {
         case .find(_, _, _, _, let wantsBytes): wantsBytes
         case .bytes, .recipe, .chunks, .layerDelta, .tunnel: true
-        case .exchange, .statement, .ping, .trial, .hosting: false
+        case .exchange, .statement, .ping, .trial, .hosting, .service: false
         }
     }
 

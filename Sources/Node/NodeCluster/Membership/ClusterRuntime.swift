@@ -245,7 +245,7 @@ package final class ClusterRuntime: Sendable {
     package func serve(_ content: any LocalContent, inventory: PeerInventory, link: LinkBytes) async throws {
         let answers = ContentServer(
             content: content, pieceLists: pieceLists, credentials: credentials, limits: limits,
-            revocations: revocations, logger: logger)
+            services: network.services, revocations: revocations, logger: logger)
         let (gossip, connectivityProbes) = (gossip, connectivityProbes)
         let server: PeerServer
         do {
@@ -363,6 +363,7 @@ package final class ClusterRuntime: Sendable {
     package func stop() async {
         await gossip.stop()
         await running.end()
+        network.services.removeAll()
         await connections.stop()
     }
 

@@ -104,7 +104,7 @@ final class ClusterMember: Sendable {
         let gossip = gossip
         let answers = ContentServer(
             content: content, pieceLists: pieceLists, credentials: credentials, limits: limits,
-            revocations: revocations, logger: logger)
+            services: network.services, revocations: revocations, logger: logger)
         let server = try await PeerServer.start(
             host: "127.0.0.1", port: port, identity: identity, limits: limits, counters: counters,
             group: MultiThreadedEventLoopGroup.singleton, logger: logger
