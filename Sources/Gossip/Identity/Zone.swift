@@ -57,6 +57,11 @@ public struct Roles: OptionSet, Hashable, Sendable, CustomStringConvertible {
     public static let rollout = Roles(rawValue: 4)
     /// Members get their TLS certificates from the node.
     public static let issuer = Roles(rawValue: 8)
+    /// The members of the node's zone trust its statements about mutable names. Unlike the roles above, it has
+    /// no name, because an invitation grants it by default.
+    public static let trustedInZone = Roles(rawValue: 16)
+    /// The invitation withheld `trustedInZone`, so the node is not trusted even in a zone of two.
+    public static let untrustedInZone = Roles(rawValue: 32)
 
     private static let all: [(name: String, role: Roles)] = [
         ("private", .private), ("resolver", .resolver), ("rollout", .rollout), ("issuer", .issuer),
