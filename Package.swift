@@ -132,6 +132,11 @@ let cache: [Target] = [
             "PeerExchange", "PullThrough", "OCI", "GoModule", "OCIClient", "RegistryCore", "Logging",
             "NIOCore",
         ], compact),
+    library("CopyPlacement", [], optimized),
+    library(
+        "ZoneCopies",
+        ["Support", "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "CopyPlacement", "Logging"],
+        compact),
     library("Holds", [], compact),
     library(
         "Prefetch",
@@ -330,7 +335,7 @@ let node: [Target] = [
             "FleetModel", "Workloads", "FeatureSettings", "Support", "Bandwidth", "HTTPFront", "Upstream",
             "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "OCI", "Access", "Routing", "StatusReport",
             "BucketStore", "ProxyFront", "NodeConfig", "NodeEnvironment", "NodeLogging", "Logging", "NIOCore",
-            "NIOPosix",
+            "NIOPosix", "CopyPlacement", "ZoneCopies",
         ], compact),
     library(
         "NodeHealth",
@@ -391,7 +396,7 @@ let topLevel: [Target] = [
             "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy", "Vulnerabilities",
             "ObjectStorage", "BucketStore", "CCryptoSetup", "CHeap", "CVersion", "ArgumentParser",
             "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "FeatureSettings", "FleetSiteJoin",
-            "FleetPack", "NIOSSL",
+            "FleetPack", "NIOSSL", "ZoneCopies",
         ], compact),
 ]
 

@@ -1,0 +1,13 @@
+/// How much the zone needs one node's copy of an item. A node evicts in this order.
+package enum CopyStanding: Int, CaseIterable, Comparable, Sendable {
+    /// Enough members that outrank this node have the item.
+    case surplus
+    /// A member that outranks this node has the item, but the zone would be short of a copy without this one.
+    case secondary
+    /// Other members have the item, but this node outranks them all.
+    case primary
+    /// No other member of the zone is known to have the item.
+    case only
+
+    package static func < (left: CopyStanding, right: CopyStanding) -> Bool { left.rawValue < right.rawValue }
+}
