@@ -145,11 +145,6 @@ package struct NodeContentDiagnostics: ContentDiagnostics {
 extension ClusterRuntime {
     /// Returns the peers that have an item, nearest first.
     package func holders(of item: PeerInventory.Item) async -> [NodeID] {
-        let id =
-            switch item {
-            case .blob(let digest): InventoryID(blob: digest, secret: gossip.credentials.secret)
-            case .reference(let name): InventoryID(reference: name, secret: gossip.credentials.secret)
-            }
-        return await gossip.holders(of: id)
+        await gossip.holders(of: item.id(secret: gossip.credentials.secret))
     }
 }

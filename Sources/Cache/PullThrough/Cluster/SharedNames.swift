@@ -47,4 +47,21 @@ package struct SharedNames: Sendable {
 
     package func kind(of name: ReferenceName) -> SharedName { sharing(name)?.kind(of: name) ?? .own }
     func synthesizer(of name: ReferenceName) -> Synthesis? { sharing(name)?.synthesizer(of: name) }
+
+    /// Calls `body` with the references of all protocols, at most `size` at a time.
+    /// - Throws: the error of the store or of `body`, or `CancellationError`.
+    package func forEachPage(
+        in store: ChunkStore, size: Int, _ body: ([Reference]) async throws -> Void
+    ) async throws {
+        for prefix in prefixes {
+            var last = prefix
+            while true {
+                try Task.checkCancellation()
+                let page = try await store.references(prefix: prefix, after: last, limit: size)
+                guard let end = page.last else { break }
+                try await body(page)
+                last = end.name.text
+            }
+        }
+    }
 }

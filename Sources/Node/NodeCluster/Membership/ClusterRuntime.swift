@@ -288,14 +288,17 @@ package final class ClusterRuntime: Sendable {
     /// Returns the inventory that announces this node's content under the IDs that peers look up.
     package func inventory(of store: ChunkStore, logger: Logger) -> PeerInventory {
         let (gossip, secret) = (gossip, credentials.secret)
-        @Sendable func id(_ item: PeerInventory.Item) -> InventoryID {
-            switch item {
-            case .blob(let digest): InventoryID(blob: digest, secret: secret)
-            case .reference(let name): InventoryID(reference: name, secret: secret)
+        let (hasNeighbors, zone) = (Watched(false), credentials.zone)
+        @Sendable func noteMembers(of gossip: GossipService?) {
+            guard !hasNeighbors.value, gossip?.members.contains(where: { $0.zone == zone }) == true else {
+                return
             }
+            hasNeighbors.update { $0 = true }
         }
-        return PeerInventory(store: store, names: .all, logger: logger) { add, remove in
-            gossip.hold(add: add.map(id), remove: remove.map(id))
+        gossip.observe { [weak gossip] _ in noteMembers(of: gossip) }
+        noteMembers(of: gossip)
+        return PeerInventory(store: store, names: .all, hasNeighbors: hasNeighbors, logger: logger) {
+            gossip.hold(add: $0.map { $0.id(secret: secret) }, remove: $1.map { $0.id(secret: secret) })
         }
     }
 

@@ -117,7 +117,7 @@ final class ClusterMember: Sendable {
         let secret = credentials.secret
         let inventory = PeerInventory(store: store, names: .all, logger: logger) { add, remove in
             gossip.hold(
-                add: add.map { InventoryID($0, secret) }, remove: remove.map { InventoryID($0, secret) })
+                add: add.map { $0.id(secret: secret) }, remove: remove.map { $0.id(secret: secret) })
         }
         await inventory.run()
         gossip.begin(with: connections)
@@ -147,14 +147,5 @@ final class ClusterMember: Sendable {
     /// Waits until the member sees so many others alive.
     func waitUntilItSees(_ count: Int) async throws {
         try await waitUntil { gossip.members.count { $0.state == .alive } >= count }
-    }
-}
-
-extension InventoryID {
-    fileprivate init(_ item: PeerInventory.Item, _ secret: ClusterSecret) {
-        switch item {
-        case .blob(let digest): self.init(blob: digest, secret: secret)
-        case .reference(let name): self.init(reference: name, secret: secret)
-        }
     }
 }
