@@ -9,6 +9,8 @@ package struct Neighbor: Hashable, Sendable {
         /// The measurement that shows otherwise, such as "its round trip is 38 ms".
         case remote(reason: String)
         case unmeasured
+
+        var isRemote: Bool { if case .remote = self { true } else { false } }
     }
 
     package let member: MemberView

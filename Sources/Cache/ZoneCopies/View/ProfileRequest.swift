@@ -1,0 +1,72 @@
+package import CopyPlacement
+package import Support
+
+/// What a member declares about its store.
+package struct StoreDeclaration: Hashable, Sendable {
+    /// Larger sizes are rejected, so that sums of them cannot overflow.
+    static let byteLimit: Int64 = 1 << 56
+
+    package var capacity: Int64
+    package var isSteady: Bool
+    /// Nil if the member accepts no copies.
+    package var room: CopyRoom?
+
+    package init(capacity: Int64, isSteady: Bool, room: CopyRoom?) {
+        (self.capacity, self.isSteady, self.room) = (capacity, isSteady, room)
+    }
+
+    package init(from reader: inout WireReader) throws(WireError) {
+        let flags: UInt8 = try reader.read()
+        var sizes: [Int64] = []
+        for _ in 0..<4 {
+            let size: Int64 = try reader.read()
+            guard size.magnitude <= Self.byteLimit else { throw .malformed("invalid store size \(size)") }
+            sizes.append(size)
+        }
+        let room = CopyRoom(free: sizes[1], surplus: sizes[2], duplicate: sizes[3])
+        self.init(capacity: sizes[0], isSteady: flags & 1 != 0, room: flags & 2 != 0 ? room : nil)
+    }
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.write(UInt8((isSteady ? 1 : 0) | (room == nil ? 0 : 2)))
+        for size in [capacity, room?.free ?? 0, room?.surplus ?? 0, room?.duplicate ?? 0] {
+            writer.write(min(max(size, -Self.byteLimit), Self.byteLimit))
+        }
+        return writer.bytes
+    }
+}
+
+/// A request to `PeerService.storeProfile` (Sources/Gossip/wire-formats.md, "Store profiles").
+package enum ProfileRequest: Hashable, Sendable {
+    /// Carries the caller's declaration. The reply is the receiver's.
+    case exchange(StoreDeclaration)
+    /// Asks for this many zero bytes, to measure the link.
+    case padding(Int)
+    /// Asks for the receiver's share of the survival figure.
+    case survival
+
+    static let paddingLimit = 1 << 20
+
+    /// Returns nil for a request of a later release. Bytes after the known fields are ignored.
+    package init?(parsing bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        switch try reader.read(UInt8.self) {
+        case 1: self = .exchange(try StoreDeclaration(from: &reader))
+        case 2: self = .padding(Int(try reader.readNumber(limit: UInt64(Self.paddingLimit))))
+        case 3: self = .survival
+        default: return nil
+        }
+    }
+
+    package var encoded: [UInt8] {
+        switch self {
+        case .exchange(let declaration): return [1] + declaration.encoded
+        case .padding(let size):
+            var writer = WireWriter()
+            writer.writeNumber(size)
+            return [2] + writer.bytes
+        case .survival: return [3]
+        }
+    }
+}
