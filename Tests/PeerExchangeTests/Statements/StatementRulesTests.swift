@@ -101,8 +101,8 @@ import enum ChunkStore.Visibility
     @Test func trustsSinglePeerOnlyInTwoNodeZone() throws {
         let (here, there) = (try Zone("here"), try Zone("there"))
         func believed(_ members: [(Int, Zone, Roles)]) -> Set<NodeID> {
-            StatementRules.trustedResolvers(
-                members.map { (self.members[$0.0].id, $0.1, $0.2) }, by: here)
+            StatementTrust.trusted(
+                among: members.map { (self.members[$0.0].id, $0.1, $0.2) }, by: here)
         }
         #expect(believed([(1, here, []), (2, there, []), (3, there, [])]) == Set(signers(1)))
         #expect(believed([(1, here, []), (2, here, []), (3, there, .resolver)]) == Set(signers(3)))

@@ -19,7 +19,7 @@ extension PeerNetwork {
         let members = gossip.members
         let statements = await statements(about: name, of: asked(about: name, atMost: 8)).values.compactMap(
             \.self)
-        let believed = trustedResolvers(members)
+        let believed = trustedMembers
         let wall = Date()
         let verdict = StatementRules.verdict(
             statements, resolvers: believed, over: cached, now: wall < TrustedClock.build ? nil : wall)
@@ -30,16 +30,17 @@ extension PeerNetwork {
         return (verdict, verdict == nil ? names.sorted() : [])
     }
 
-    private func trustedResolvers(_ members: [MemberView]) -> Set<NodeID> {
+    /// The members whose statement this node trusts on its own.
+    package var trustedMembers: Set<NodeID> {
         // A member of the zone that was shut down has left, but still counts.
-        StatementRules.trustedResolvers(
-            members.map { ($0.node, $0.zone, $0.roles) }, by: gossip.credentials.zone)
+        StatementTrust.trusted(
+            among: gossip.members.map { ($0.node, $0.zone, $0.roles) }, by: gossip.credentials.zone)
     }
 
     /// Returns the names whose content could be fetched from reachable members.
     /// - Parameter isVerifiable: the content can be verified, so its holder need not be trusted.
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> {
-        let believed = trustedResolvers(gossip.members)
+        let believed = trustedMembers
         var found: Set<ReferenceName> = []
         var rest = names[...]
         while !rest.isEmpty {

@@ -45,20 +45,9 @@ package struct StatementRules: Sendable {
         return holders + nearest.filter { !holders.contains($0) }.prefix(limit - holders.count)
     }
 
-    /// Returns the members whose statement is trusted on its own: those with the resolver role, and the other
-    /// node in a zone of two, since no third node could confirm it.
-    /// - Parameter members: all other members, reachable or not.
-    package static func trustedResolvers(
-        _ members: [(node: NodeID, zone: Zone, roles: Roles)], by zone: Zone
-    ) -> Set<NodeID> {
-        let neighbours = members.filter { $0.zone == zone }
-        let resolvers = members.filter { $0.roles.contains(.resolver) }
-        return Set((resolvers + (neighbours.count == 1 ? neighbours : [])).map(\.node))
-    }
-
     /// - Parameters:
     ///   - statements: verified statements from members; at most one per signer counts.
-    ///   - resolvers: the members whose statement is trusted on its own; see `trustedResolvers`.
+    ///   - resolvers: the members whose statement is trusted on its own; see `StatementTrust`.
     ///   - cached: the entry that a statement must be allowed to replace, or nil if there is none.
     ///   - now: the trusted time, or nil while the system clock is before the build date, in which case no
     ///     statement is trusted.
