@@ -233,10 +233,10 @@ doctor() {
     says 1 0 'UDP .* TCP .* reachable in both directions' "a whole network has no problem"
     says 1 0 'upstream .*:5000/ is reachable' "upstream answers" ""
     deny 1 "ip saddr $(address_of 2) meta l4proto udp"
-    says 1 1 'datagrams reach the peer, but its responses are lost' "answers of node 2 get lost"
+    says 1 0 'UDP is blocked: datagrams reach the peer, but its responses are lost' "answers of node 2 get lost"
     mend 1
     deny 2 "ip saddr $(address_of 1) meta l4proto udp"
-    says 1 1 'datagrams from the peer arrive, but datagrams to it are lost' "datagrams to node 2 get lost"
+    says 1 0 'UDP is blocked: datagrams from the peer arrive, but datagrams to it are lost' "datagrams to node 2 get lost"
     mend 2
     deny 2 "ip saddr $(address_of 1) udp length > 1100"
     says 1 1 'to this peer are lost' "a narrow path to node 2"

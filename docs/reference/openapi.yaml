@@ -2498,7 +2498,8 @@ components:
           type: string
           description: A description of the last bad data that the peer sent. Absent if it never sent any.
         expiresInDays: {type: integer, description: Days until its certificate expires.}
-        silence: {type: number, description: Seconds since its last datagram.}
+        silence: {type: number, description: Seconds since its last datagram over UDP.}
+        gossipOverTCP: {type: boolean, description: Present if gossip with the peer uses TCP because UDP is blocked.}
         keyPlaces:
           type: array
           items: {type: string}
@@ -2771,6 +2772,7 @@ components:
         back: {$ref: "#/components/schemas/Probe", description: The peer's probe to this node.}
         backFailure: {type: string, description: Why `back` is absent.}
         clockAhead: {type: number, description: The number of seconds by which the peer's clock is ahead of this node's.}
+        gossipOverTCP: {type: boolean, description: Present if gossip with the peer uses TCP because UDP is blocked.}
 
     Probe:
       type: object

@@ -102,7 +102,7 @@ tests:
           - exp_labels: {severity: warning, peer: k1, name: till-3, zone: oslo}
             exp_annotations:
               summary: Peer till-3 in zone oslo has been unreachable for two hours
-              description: The peer is down, or UDP port 4891 between the nodes is blocked. Run edgenode doctor to test connectivity.
+              description: The peer is down, or port 4891 between the nodes is blocked. Run edgenode doctor to test connectivity.
       - alertname: EdgenodePeerLies
         eval_time: 2h
         exp_alerts:

@@ -69,6 +69,11 @@ struct PeersCommand: AsyncParsableCommand {
         var lines = TextTable.lines(rows)
         for peer in report.peers {
             if let what = peer.penalizedFor { lines.append("\(short(peer.node)) is penalized: \(what)") }
+            if peer.gossipOverTCP == true {
+                lines.append(
+                    "UDP is blocked between this node and \(peer.name ?? short(peer.node)), so gossip uses TCP, "
+                        + "which needs more traffic; allow UDP in both directions")
+            }
             if let days = peer.expiresInDays, days < 30 {
                 lines.append(
                     "the certificate of \(short(peer.node)) expires in \(pluralize(days, "day")); invite the node again"

@@ -78,6 +78,7 @@ public struct GossipCore: Sendable {
     ) {
         cluster.begin(now: now, trusted: clock.now(wall, at: now), random: rng)
         if handleInput(input) { tick() }
+        cluster.flushTunnels()
         rng = cluster.random
         effects += cluster.effects
     }
@@ -87,7 +88,7 @@ public struct GossipCore: Sendable {
     private mutating func handleInput(_ input: GossipInput) -> Bool {
         switch input {
         case .wake: break
-        case .datagram(let bytes, let endpoint): return handleDatagram(bytes, from: endpoint)
+        case .datagram(let bytes, let endpoint): return handleDatagram(bytes, via: .udp(endpoint))
         case .inventory(let add, let remove):
             guard cluster.own.log.change(add: add, remove: remove) else { break }
             cluster.spreadHint(of: cluster.own.tag, cluster.own.log.sequence)
@@ -237,6 +238,14 @@ public struct GossipCore: Sendable {
                 }
                 let request = try InventoryPageRequest(from: &reader)
                 return inventories.page(request, &cluster)?.encoded ?? []
+            case .datagrams:
+                let batch = try DatagramBatch(parsing: bytes)
+                // An empty response would mean that this version has no tunnels.
+                guard let position = cluster.position(of: node), cluster.isAdmitted(position) else {
+                    return DatagramBatch().encoded
+                }
+                handleBatch(batch, from: position)
+                return cluster[position].tunnel.takeBatch().encoded
             case .membershipSyncReply, .page, nil: return []
             }
         } catch { return [] }
@@ -251,6 +260,11 @@ public struct GossipCore: Sendable {
             if case .failure = result { suspectUnmet(at: endpoint) }
         case .page(let position):
             inventories.handlePage(try? result.get().1, of: position, &cluster)
+        case .datagrams(let tag):
+            guard let position = cluster.position(of: tag),
+                let batch = cluster.endTunnelExchange(with: position, response: try? result.get().1)
+            else { break }
+            handleBatch(batch, from: position)
         case nil: break
         }
     }
@@ -269,10 +283,21 @@ public struct GossipCore: Sendable {
 
     // MARK: datagrams
 
+    /// Handles the datagrams that have come through a member's tunnel.
+    private mutating func handleBatch(_ batch: DatagramBatch, from position: Int) {
+        let (tag, wasOpen, now) = (cluster[position].tag, cluster[position].tunnel.isOpen, cluster.now)
+        if batch.isUDPBlocked { cluster[position].tunnel.noteBlockedAtPeer(now: now) }
+        for datagram in batch.datagrams where DatagramHeader(datagram)?.sender == tag {
+            _ = handleDatagram(datagram, via: .tunnel)
+        }
+        if !wasOpen, cluster[position].tunnel.isOpen { prober.noteTunnel(to: position, cluster) }
+    }
+
     /// - Returns: false if the datagram was dropped.
-    private mutating func handleDatagram(_ datagram: [UInt8], from source: Endpoint) -> Bool {
+    private mutating func handleDatagram(_ datagram: [UInt8], via path: DatagramPath) -> Bool {
         guard let opened = intake.open(datagram, &cluster) else { return false }
-        let sender = opened.sender
+        let (sender, now) = (opened.sender, cluster.now)
+        if path != .tunnel { cluster[sender].lastUDPDatagram = now }
         // The datagram proves that its sender is alive, although other members may continue to suspect it.
         cluster[sender].suspicion?.ownProbeFailed = false
         if cluster[sender].status == .dead { cluster.revive(sender) }
@@ -282,6 +307,7 @@ public struct GossipCore: Sendable {
             answers.append(.recordRequest(cluster[sender].tag))
         }
         for message in opened.messages {
+            if case .ack = message { cluster[sender].tunnel.noteAck(via: path, now: now) }
             // Limit amplification: one datagram full of requests must not cause forty datagrams of responses.
             if message.isQuestion, answers.count >= Self.answerLimit {
                 intake.noteFlooding()
@@ -293,9 +319,13 @@ public struct GossipCore: Sendable {
         if !cluster.isNear(sender), opened.messages.contains(where: \.isPing) {
             answers += cluster.hints(for: sender)
         }
+        // UDP works in this direction, so find out at once whether the tunnel is still needed.
+        if path != .tunnel, cluster[sender].tunnel.isOpen, opened.messages.contains(where: \.isPing) {
+            answers.append(.ping(cluster.nextNumber()))
+        }
         // Refute now, so that the refutation is piggybacked on the responses.
         refute()
-        if !answers.isEmpty { cluster.send(answers, to: sender, at: source) }
+        if !answers.isEmpty { cluster.send(answers, to: sender, via: path) }
         return true
     }
 

@@ -182,8 +182,10 @@ public struct MemberView: Hashable, Sendable {
     public let inventoryCount: Int
     /// The sequence number of the last inventory change known to this node.
     public let inventorySequence: UInt64
-    /// The time since the member's last datagram, or nil if none has arrived.
+    /// The time since the member's last datagram over UDP, or nil if none has arrived.
     public let silence: Duration?
+    /// Whether gossip with the member goes over TCP, because UDP does not work.
+    public let isTunneled: Bool
     /// The addresses at which the member's key is in use if two machines share it; otherwise empty.
     public let keyPlaces: [Endpoint]
 }

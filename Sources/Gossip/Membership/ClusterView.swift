@@ -44,6 +44,8 @@ package struct ClusterView: Sendable {
     /// The number of the last ping, shared by all components that send pings.
     private var lastNumber: UInt32
     var exchanges = PendingExchanges()
+    /// The members whose tunnels may have datagrams to send after the current input.
+    var dueTunnels: [NodeTag] = []
 
     /// Whether state that must survive a restart has changed.
     var hasUnsavedChanges = true
@@ -210,14 +212,14 @@ package struct ClusterView: Sendable {
     }
 
     /// Sends messages, and piggybacks pending updates and this node's inventory head if the member lacks it.
-    /// - Parameter endpoint: the destination, or nil for the address in the member's record.
-    mutating func send(_ messages: [GossipMessage], to position: Int, at endpoint: Endpoint? = nil) {
+    /// - Parameter path: nil for the path that currently works.
+    mutating func send(_ messages: [GossipMessage], to position: Int, via path: DatagramPath? = nil) {
         var bytes: [UInt8] = []
         func hasRoom(_ more: [UInt8]) -> Bool { bytes.count + more.count <= DatagramHeader.messageLimit }
         for message in messages {
             let encoded = message.encoded
             if !hasRoom(encoded) {
-                seal(bytes, to: position, at: endpoint)
+                seal(bytes, to: position, via: path)
                 bytes = []
             }
             bytes += encoded
@@ -233,11 +235,11 @@ package struct ClusterView: Sendable {
         bytes += isNear(position) ? news.dequeue(space: space) : remoteUpdates.dequeue(space: space)
         guard !bytes.isEmpty else { return }
         if hasRoom(configuration.trailer) { bytes += configuration.trailer }
-        seal(bytes, to: position, at: endpoint)
+        seal(bytes, to: position, via: path)
     }
 
     /// Sends one datagram that contains exactly these messages.
-    mutating func seal(_ messages: [UInt8], to position: Int, at endpoint: Endpoint? = nil) {
+    mutating func seal(_ messages: [UInt8], to position: Int, via path: DatagramPath? = nil) {
         let boot = members[position].link.boot
         guard let key = members[position].link.keys(theirBoot: boot, own, configuration)?.send else {
             return
@@ -245,7 +247,7 @@ package struct ClusterView: Sendable {
         let datagram = key.seal(
             messages, sender: own.tag, boot: own.record.incarnation.boot, counter: own.countDatagram(),
             random: random.bytes(16))
-        effects.append(.send(datagram, to: endpoint ?? members[position].endpoint))
+        transmit(datagram, to: position, via: path)
     }
 
     /// Decrypts a member's datagram. Returns nil unless that member sealed it for this node's current boot.

@@ -24,12 +24,15 @@ package struct Member: Sendable {
     var wasDeclaredDead = false
 
     package var link: DatagramLink
+    var tunnel = DatagramTunnel()
     /// Limits the signature checks for records that this member sends.
     var recordBudget = RateBudget()
     var proximity = ProximityEstimate()
     /// The time of the last contact, by datagram or over TCP.
     var lastHeard: GossipTime?
+    /// The time of the last datagram on either path, and of the last one over UDP.
     var lastDatagram: GossipTime?
+    var lastUDPDatagram: GossipTime?
     var keyUse = DuplicateKeyDetector()
     /// Whether a membership sync was started because the member did not respond at first; it may not have
     /// known this node.
@@ -90,6 +93,8 @@ extension MemberView {
             expires: member.admission.expires, roundTrip: member.proximity.roundTrip,
             throughput: member.proximity.throughput, inventoryCount: member.inventory.log.ids.count,
             inventorySequence: member.inventory.log.sequence,
-            silence: member.lastDatagram.map { now - $0 }, keyPlaces: member.keyUse.locations(now: now))
+            silence: member.lastUDPDatagram.map { now - $0 },
+            isTunneled: member.isReached && member.tunnel.isOpen, keyPlaces: member.keyUse.locations(now: now)
+        )
     }
 }

@@ -4,6 +4,8 @@ struct PendingExchanges: Sendable {
         case membershipSync(at: Endpoint)
         /// A page of a member's inventory.
         case page(of: Int)
+        /// A batch in a member's tunnel.
+        case datagrams(to: NodeTag)
     }
 
     private struct Exchange: Sendable {

@@ -174,6 +174,7 @@ package struct Prober: Sendable {
             messages.append(cluster.accusation(of: target, by: cluster.own.tag))
         }
         cluster.send(messages, to: target)
+        cluster.tryUDP(ping: number, to: target)
     }
 
     /// A recent sync over TCP does not show that a member knows this node, because a ping can overtake the reply.
@@ -190,6 +191,7 @@ package struct Prober: Sendable {
         followRelays(&cluster)
         for index in probes.indices where !probes[index].isIndirect && cluster.now >= probes[index].timeout {
             Self.probeIndirectly(&probes[index], &cluster)
+            cluster.tryTunnel(ping: probes[index].number, to: probes[index].target)
         }
         guard let index = probes.firstIndex(where: { cluster.now >= $0.deadline }) else { return nil }
         let probe = probes.remove(at: index)
@@ -217,6 +219,14 @@ package struct Prober: Sendable {
             $0 != position && cluster.areNeighbours($0, position) && !urgent.contains($0)
         }
         nextFar = cluster.now
+    }
+
+    /// Probes the other members of a remote zone after the tunnel to one of them has opened, since a firewall
+    /// probably blocks them all. Routine probes would take many minutes to reach each of them.
+    mutating func noteTunnel(to position: Int, _ cluster: ClusterView) {
+        urgent += cluster.far.filter {
+            cluster.areNeighbours($0, position) && !cluster[$0].tunnel.isOpen && !urgent.contains($0)
+        }
     }
 
     private static func probeIndirectly(_ probe: inout Probe, _ cluster: inout ClusterView) {

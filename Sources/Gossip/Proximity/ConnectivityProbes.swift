@@ -1,4 +1,4 @@
-/// Tests on an operator's request whether datagrams reach a member and come back. These pings are separate
+/// Tests on an operator's request whether UDP datagrams reach a member and return. These pings are separate
 /// from the failure detector's and do not affect the member's status.
 struct ConnectivityProbes: Sendable {
     private struct ConnectivityProbe: Sendable {
@@ -40,6 +40,7 @@ struct ConnectivityProbes: Sendable {
         }
         for trial in running where cluster.now - trial.begun >= Self.timeout {
             cluster.effects.append(.tried(token: trial.token, nil))
+            if trial.size == .usual { cluster.tryTunnel(ping: trial.number, to: trial.target) }
         }
         running.removeAll { cluster.now - $0.begun >= Self.timeout }
     }
@@ -55,9 +56,10 @@ struct ConnectivityProbes: Sendable {
     }
 
     private static func ping(_ trial: ConnectivityProbe, _ cluster: inout ClusterView) {
+        let path = cluster.udpPath(to: trial.target)
         switch trial.size {
-        case .usual: cluster.send([.ping(trial.number)], to: trial.target)
-        case .largest: cluster.seal(GossipMessage.paddedPing(trial.number), to: trial.target)
+        case .usual: cluster.send([.ping(trial.number)], to: trial.target, via: path)
+        case .largest: cluster.seal(GossipMessage.paddedPing(trial.number), to: trial.target, via: path)
         }
     }
 }

@@ -240,16 +240,16 @@ public final class GossipService: Sendable {
         let reply = await answer(in: \.replies, orIfStopped: []) {
             .exchangeRequest(bytes, from: node, token: $0)
         }
-        await file.finish(within: .seconds(1))
+        if !DatagramBatch.isBatch(bytes) { await file.finish(within: .seconds(1)) }
         return reply
     }
 
-    /// Returns the time since a member's last datagram, or nil if none has arrived.
+    /// Returns the time since a member's last datagram over UDP, or nil if none has arrived.
     public func silence(of node: NodeID) async -> Duration? {
         await onLoop { $0.core.view(of: node, now: Self.now)?.silence }
     }
 
-    /// Pings a member and returns the time until its response, or nil if none arrived within 1.5 s.
+    /// Pings a member over UDP and returns the time until its response, or nil if none arrived within 1.5 s.
     public func tryDatagram(to node: NodeID, _ size: ProbeSize) async -> Duration? {
         await answer(in: \.connectivityProbes, orIfStopped: nil) { .trial(node, size, token: $0) }
     }

@@ -6,4 +6,5 @@ package enum ExchangeKind: UInt8 {
     case membershipSyncReply = 2
     case snapshot = 3
     case page = 4
+    case datagrams = 5
 }

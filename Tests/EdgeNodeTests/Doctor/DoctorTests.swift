@@ -65,6 +65,14 @@ struct DoctorTests {
         #expect(both(.seconds(100), nil).contains("in both directions"))
     }
 
+    @Test func blockedUDPIsOnlyAWarningIfGossipUsesTCP() {
+        var line = member(there: { $0.datagram = nil })
+        #expect(found(line).joined().contains("no content is shared"))
+        line.gossipOverTCP = true
+        #expect(found(line).joined().contains("UDP is blocked"))
+        #expect(!ClusterChecks.findings([line]).contains { $0.verdict == .bad })
+    }
+
     @Test func distinguishesSmallMTUFromBlockedPath() {
         #expect(found(member(there: { $0.largestDatagram = nil })).joined().contains("to this peer are lost"))
         #expect(

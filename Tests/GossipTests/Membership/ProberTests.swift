@@ -25,7 +25,7 @@ import Testing
         /// A node that has just synced with its only member, and has received no datagram from it.
         static func synced() throws -> Scene {
             var bench = try CoreBench(0)
-            bench.widest = 0
+            (bench.widest, bench.hasTunnels) = (0, false)
             for seeds in [[], [CoreBench.endpoint(0)]] {
                 bench.add(try bench.cluster.credentials(), seeds: seeds) { $0.sealsDatagrams = false }
             }
@@ -92,9 +92,9 @@ import Testing
             let failure = prober.follow(&cluster)
             #expect(failure == nil)
         }
-        #expect(asked.count == 3 && !asked.map(\.member).contains(member))
+        #expect(asked.filter { $0.member == member }.map(\.messages) == [[.ping(number)]])
         let request = GossipMessage.pingRequest(number, target: scene.cluster[member].tag)
-        #expect(asked.allSatisfy { $0.messages.first == request })
+        #expect(asked.filter { $0.member != member }.map(\.messages.first) == [request, request, request])
         for _ in 0..<nacks { scene.prober.handleNack(number) }
         _ = try scene.after(.seconds(1)) { prober, cluster in
             let failure = prober.follow(&cluster)
@@ -117,7 +117,7 @@ import Testing
     func lostFirstPingCausesNoSuspicion(recovers: Bool) throws {
         var bench = try CoreBench(2)
         // The nodes sync over TCP, but every datagram is lost until the first probe has been sent.
-        bench.widest = 0
+        (bench.widest, bench.hasTunnels) = (0, false)
         bench.run(for: .milliseconds(1))
         for _ in 0..<500 where bench.state(of: 1, seenBy: 0) == nil { bench.run(for: .milliseconds(10)) }
         bench.run(for: .milliseconds(990))
@@ -128,7 +128,7 @@ import Testing
 
     @Test func suspectsUnmetMemberWhenSyncFailsToo() throws {
         var bench = try CoreBench(2)
-        bench.widest = 0
+        (bench.widest, bench.hasTunnels) = (0, false)
         bench.run(for: .milliseconds(1))
         for _ in 0..<500 where bench.state(of: 1, seenBy: 0) == nil { bench.run(for: .milliseconds(10)) }
         bench.silent = [1]

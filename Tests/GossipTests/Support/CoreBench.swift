@@ -22,6 +22,11 @@ struct CoreBench {
     private(set) var connectivityProbes: [UInt64: Duration?] = [:]
     /// Larger datagrams vanish.
     var widest = Int.max
+    /// The pairs of sender and receiver between which datagrams vanish.
+    var blockedUDP: Set<[Int]> = []
+    /// Whether the nodes understand batches of datagrams, which release 0.5.0 does not.
+    var hasTunnels = true
+    private(set) var refusedBatches = 0
     /// Nodes that neither send nor receive.
     var silent: Set<Int> = []
     /// What was sent and has not arrived.
@@ -124,7 +129,8 @@ struct CoreBench {
         case .send(let bytes, let endpoint):
             let target = self.number(at: endpoint)
             sent.append((number, target, bytes))
-            guard let target, !silent.contains(number), !silent.contains(target), bytes.count <= widest
+            guard let target, !silent.contains(number), !silent.contains(target), bytes.count <= widest,
+                !blockedUDP.contains([number, target])
             else { return }
             give(.datagram(bytes, from: Self.endpoint(number)), to: target)
         case .exchange(let token, let endpoint, let expecting, let bytes):
@@ -134,6 +140,10 @@ struct CoreBench {
             else {
                 return give(
                     .exchangeAnswer(token: token, .failure(ExchangeFailure("nobody there"))), to: number)
+            }
+            if !hasTunnels, DatagramBatch.isBatch(bytes) {
+                refusedBatches += 1
+                return give(.exchangeAnswer(token: token, .success((credentials[target].id, []))), to: number)
             }
             waiting.append(.request(bytes, from: number, token: token, to: target))
         case .reply(let token, let bytes): replies[token] = bytes

@@ -9,6 +9,16 @@ extension WireCheck {
     func checkDatagram(_ bytes: [UInt8]) throws(WireViolation) {
         var talk = WireTalk()
         try talk.give(.datagram(bytes, from: talk.endpoint))
+        var numbers = WireNumbers(bytes)
+        let beacon = Beacon(
+            sender: numbers.byte() & 1 == 0 ? talk.thirdTag : NodeTag(rawValue: numbers.number()),
+            incarnation: Incarnation(rawValue: numbers.number()))
+        let sealed = beacon.sealed(
+            from: talk.endpoint, secret: WireBench.shared.credentials.secret,
+            random: (0..<Beacon.randomByteCount).map { _ in numbers.byte() })
+        try talk.give(.datagram(sealed, from: talk.endpoint))
+        let batch = [ExchangeKind.datagrams.rawValue] + bytes.dropFirst()
+        try talk.give(.exchangeRequest(batch, from: WireBench.shared.other.id, token: 0))
         var rest = bytes[...]
         while let count = rest.popFirst() {
             let part = Array(rest.prefix(Int(count) * 8))

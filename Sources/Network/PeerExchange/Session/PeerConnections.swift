@@ -14,6 +14,8 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
         let peer: NodeID
         /// The dialed address, and the addresses that the peer advertised at that time.
         let endpoints: [Endpoint]
+        /// Whether it is reserved for gossip's datagrams. Behind content, a ping would miss its deadline.
+        var isTunnel = false
     }
 
     private struct State {
@@ -28,7 +30,7 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
         var isClosed = false
     }
 
-    /// The maximum number of connections to one peer.
+    /// The maximum number of connections to one peer, and of those reserved for datagrams.
     private static let sessionsAtMost = 2
     private static let pause = Duration.milliseconds(500)
 
@@ -73,12 +75,14 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
         _ bytes: [UInt8], with endpoint: Endpoint, expecting: NodeID?
     ) async throws(ExchangeFailure) -> (NodeID, [UInt8]) {
         do throws(PeerFailure) {
-            let session: Session
-            if let expecting, let open = openSession(with: expecting, at: endpoint) {
+            var session: Session
+            let isTunnel = DatagramBatch.isBatch(bytes)
+            if let expecting, let open = openSession(with: expecting, at: endpoint, isTunnel: isTunnel) {
                 session = open
             } else {
                 let round = state.withLock { $0.round }
                 session = try await dial(endpoint, expecting: expecting)
+                session.isTunnel = isTunnel
                 keep(session, of: round)
             }
             switch try await call(.exchange(bytes), over: session, within: .small(.seconds(15))) {
@@ -143,15 +147,16 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
 
     /// - Parameter endpoint: the peer's current address, or nil if it is unknown. Connections to its previous
     ///   addresses are retired.
-    private func openSession(with peer: NodeID, at endpoint: Endpoint?) -> Session? {
+    private func openSession(with peer: NodeID, at endpoint: Endpoint?, isTunnel: Bool = false) -> Session? {
         let (session, old): (Session?, [Session]) = state.withLock { state in
             let active = (state.sessions[peer] ?? []).filter { $0.channel.isActive }
             let open = active.filter { endpoint.map($0.endpoints.contains) ?? true }
             let old = active.filter { !(endpoint.map($0.endpoints.contains) ?? true) }
             state.sessions[peer] = open.isEmpty ? nil : open
-            guard !open.isEmpty else { return (nil, old) }
+            let usable = open.filter { $0.isTunnel == isTunnel }
+            guard !usable.isEmpty else { return (nil, old) }
             state.nextIndex &+= 1
-            return (open[state.nextIndex % open.count], old)
+            return (usable[state.nextIndex % usable.count], old)
         }
         retire(old)
         return session
@@ -214,7 +219,9 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
         let isKept = state.withLock { state in
             guard !state.isClosed, state.round == round else { return false }
             var open = (state.sessions[session.peer] ?? []).filter { $0.channel.isActive }
-            guard open.count < Self.sessionsAtMost else { return true }
+            guard open.count(where: { $0.isTunnel == session.isTunnel }) < Self.sessionsAtMost else {
+                return true
+            }
             open.append(session)
             state.sessions[session.peer] = open
             return true

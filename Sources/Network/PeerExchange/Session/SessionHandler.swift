@@ -267,6 +267,7 @@ final class SessionHandler: ChannelInboundHandler {
         } catch {
             return reply(.failed("\(error)"), to: call)
         }
+        keepIfTunnel(request)
         answering += 1
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         let loop = context.eventLoop
@@ -341,7 +342,13 @@ final class SessionHandler: ChannelInboundHandler {
         calls[call] = PendingCall(ticket: ticket, promise: promise, begun: now, timeout: timeout)
         silentSince = silentSince ?? now
         expect(call, in: min(timeout.silence, timeout.inAll))
+        keepIfTunnel(request)
         send(request.encoded, call: call, isReply: false)
+    }
+
+    private func keepIfTunnel(_ request: PeerRequest) {
+        guard case .exchange(let bytes) = request, DatagramBatch.isBatch(bytes) else { return }
+        idleTimeout = SessionLimits.tunnelIdleTimeout
     }
 
     /// Schedules a timeout check. A reply may be queued behind others on a slow link, so a call fails only if

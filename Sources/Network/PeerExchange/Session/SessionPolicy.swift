@@ -48,6 +48,9 @@ extension SessionLimits {
     /// The time in milliseconds after which the kernel closes a connection whose data is not acknowledged.
     /// The default of 15 minutes would keep unsent data in memory.
     static let userTimeout = 30_000
+    /// The idle timeout of a session that carries gossip's datagrams. Pings between zones are minutes apart,
+    /// and a handshake for each would multiply their cost.
+    static let tunnelIdleTimeout = Duration.seconds(600)
 }
 
 extension NIOBSDSocket.Option {

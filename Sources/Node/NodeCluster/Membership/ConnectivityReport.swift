@@ -15,6 +15,8 @@ package struct ConnectivityReport: Codable, Sendable {
     package var backFailure: String?
     /// The number of seconds by which the peer's clock is ahead of this node's.
     package var clockAhead: Double?
+    /// True if gossip with the peer goes over TCP because UDP is blocked; otherwise nil.
+    package var gossipOverTCP: Bool?
 
     package init(
         node: String, address: String, there: PeerProbeResult, back: PeerProbeResult? = nil,
@@ -60,6 +62,9 @@ extension ClusterRuntime {
         // If the peer's datagrams get through, it has just sent some.
         line.name = view.name
         line.there.silence = await connectivityProbes.silence(of: view.node)
+        if gossip.members.contains(where: { $0.node == view.node && $0.isTunneled }) {
+            line.gossipOverTCP = true
+        }
         return line
     }
 }

@@ -27,8 +27,10 @@ package struct PeerSummary: Codable, Sendable {
     package var penalizedFor: String?
     /// Days until its certificate expires.
     package var expiresInDays: Int?
-    /// Seconds since its last datagram.
+    /// Seconds since its last datagram over UDP.
     package var silence: Double?
+    /// True if gossip with the peer goes over TCP because UDP is blocked; otherwise nil.
+    package var gossipOverTCP: Bool?
     /// The addresses at which the peer's key is in use, if two machines share it.
     var keyPlaces: [String]?
 
@@ -36,7 +38,7 @@ package struct PeerSummary: Codable, Sendable {
         case node, name, address, zone, roles, state, software, roundTrip, throughput
         case holds, bytesIn, bytesOut, failures
         case penalizedFor = "blamedFor"
-        case expiresInDays, silence, keyPlaces
+        case expiresInDays, silence, gossipOverTCP, keyPlaces
     }
 }
 
@@ -129,6 +131,7 @@ extension ClusterRuntime: ClusterAdministration {
                             Int($0.timeIntervalSince(TrustedClock().nowOfDay) / 86_400)
                         },
                         silence: view.silence.map { $0 / .seconds(1) },
+                        gossipOverTCP: view.isTunneled ? true : nil,
                         keyPlaces: view.keyPlaces.isEmpty ? nil : view.keyPlaces.map { "\($0)" })
                 },
             refused: gossip.refused.map { .init(node: "\($0.node)", reason: "\($0.refusal)") },

@@ -104,6 +104,7 @@ package final class SiteNeighbors: Sendable {
             if case .refused = error { return .rejected }
             return .unreachable
         }
+        if member?.isTunneled == true { return .gossiping }
         // The response also has the head of the neighbor's inventory, which gossip then fetches.
         return await gossip.tryDatagram(to: node, .usual) == nil ? .connected : .gossiping
     }

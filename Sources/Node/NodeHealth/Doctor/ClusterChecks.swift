@@ -174,7 +174,9 @@ package struct ClusterChecks {
             ]
         }
         var findings = connectivityProbes.flatMap(ways)
-        let reached = connectivityProbes.filter { $0.there.datagram != nil && $0.there.stream != nil }
+        let reached = connectivityProbes.filter {
+            ($0.there.datagram != nil || $0.gossipOverTCP == true) && $0.there.stream != nil
+        }
         if reached.isEmpty {
             findings.append(
                 .bad(
@@ -197,9 +199,18 @@ package struct ClusterChecks {
             ]
         }
         var findings: [Finding] = []
-        if there.datagram == nil {
+        if there.datagram == nil, trial.gossipOverTCP == true {
             findings.append(
-                .bad("member", "\(name): \(lostDatagrams(trial))", "allow UDP in both directions"))
+                .warning(
+                    "member",
+                    "\(name): UDP is blocked: \(lostDatagrams(trial)); content is still shared, "
+                        + "but gossip uses TCP, which needs two to three times the traffic",
+                    "allow UDP in both directions"))
+        } else if there.datagram == nil {
+            findings.append(
+                .bad(
+                    "member", "\(name): \(lostDatagrams(trial)), so no content is shared with this peer",
+                    "allow UDP in both directions"))
         } else if there.largestDatagram == nil {
             findings.append(
                 .bad(

@@ -248,7 +248,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Peer {{ $labels.name }} in zone {{ $labels.zone }} has been unreachable for two hours"
-          description: The peer is down, or UDP port 4891 between the nodes is blocked. Run edgenode doctor to test connectivity.
+          description: The peer is down, or port 4891 between the nodes is blocked. Run edgenode doctor to test connectivity.
       - alert: EdgenodeCopied
         expr: edgenode_peer_shared_keys > 0
         labels: {severity: warning}
