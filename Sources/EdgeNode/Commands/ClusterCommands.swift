@@ -134,6 +134,11 @@ struct ClusterInviteCommand: AsyncParsableCommand {
     @Option(name: .long, help: "The number of tokens to create.") var count = 1
     @Flag(name: .long, help: "Allow any number of nodes to join with the same token.") var reusable =
         false
+    @Flag(
+        help:
+            "Withhold the trust of the new node's zone, so that a second member must confirm its tags and lists."
+    )
+    var untrusted = false
     @OptionGroup var options: ConfigurationOptions
 
     func run() async throws {
@@ -153,7 +158,10 @@ struct ClusterInviteCommand: AsyncParsableCommand {
             throw CommandFailure(.usage, "cannot determine this machine's address; specify --address")
         }
         let seeds = [ClusterSeed(address: own, node: location.admission.key.id)]
-        let roles = try ClusterCommandContext.roles(role)
+        let roles = try ClusterCommandContext.roles(role).union(untrusted ? .untrustedInZone : [])
+        guard !roles.isSuperset(of: [.untrustedInZone, .resolver]) else {
+            throw CommandFailure(.usage, "--untrusted and --role resolver exclude each other")
+        }
         if !roles.contains(.private) {
             Terminal.printError(
                 "peers will not serve private content to nodes that join with this token; to allow that, invite with --role private"

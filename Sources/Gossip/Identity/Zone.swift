@@ -80,5 +80,5 @@ public struct Roles: OptionSet, Hashable, Sendable, CustomStringConvertible {
 
     public var names: [String] { Self.all.filter { contains($0.role) }.map(\.name) }
 
-    public var description: String { isEmpty ? "none" : names.joined(separator: ", ") }
+    public var description: String { names.isEmpty ? "none" : names.joined(separator: ", ") }
 }

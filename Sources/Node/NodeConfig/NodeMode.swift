@@ -82,11 +82,14 @@ extension NodeMode {
             return .enrollment(parent, login: enrollment.login)
         }
         if let secretFile = settings.secretFile {
-            let list = MemberList(members: settings.members, secretFile: secretFile)
             if case .enrolled(let enrollment) = site, secretFile == files.clusterSecret {
+                // Each node configures the site's clients, so it is already trusted to choose their images.
+                var members = settings.members
+                for index in members.indices { members[index].roles.insert(.trustedInZone) }
+                let list = MemberList(members: members, secretFile: secretFile)
                 cluster = .site(list, name: enrollment.profile.site.name, nodeKey: enrollment.key)
             } else {
-                cluster = .memberList(list)
+                cluster = .memberList(MemberList(members: settings.members, secretFile: secretFile))
             }
         } else if settings.kubernetesSecret != nil, site.failure == nil {
             // With a corrupt enrollment, the pod would form a cluster of its own in place of the site's.

@@ -188,7 +188,12 @@ package struct KubernetesMembership: Sendable {
     {
         guard let own = local.keys, own.root == root else { return nil }
         guard let shared else { return own }
-        if shared.root == own.root { return own.keyring.generation > shared.keyring.generation ? own : nil }
+        if shared.root == own.root {
+            guard own.keyring.generation == shared.keyring.generation else {
+                return own.keyring.generation > shared.keyring.generation ? own : nil
+            }
+            return own.grantsTrust && !shared.grantsTrust ? own : nil
+        }
         return shared.isGenerated && local.token?.root == own.root ? own : nil
     }
 

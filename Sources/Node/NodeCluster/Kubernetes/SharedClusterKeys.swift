@@ -13,6 +13,8 @@ struct SharedClusterKeys: Sendable {
     let zone: Zone
     /// Whether a pod created the cluster, rather than `edgenode cluster init`.
     let isGenerated: Bool
+    /// Whether the pods' certificates have `Roles.trustedInZone`.
+    let grantsTrust: Bool
     /// The `data` field of the Secret.
     let data: [String: Data]
 
@@ -29,15 +31,19 @@ struct SharedClusterKeys: Sendable {
         guard keyring.roots?.current == rootKey.id else { throw WireError.malformed("root.key") }
         (self.keyring, self.rootKey, self.data) = (keyring, rootKey, data)
         (zone, isGenerated) = (try Zone(text("zone")), text("generated") == "true")
+        // The entry names its cluster, because an earlier release leaves it in place when it replaces the keys.
+        grantsTrust = text("trusted") == text("root")
     }
 
-    private init(root: NodeID, keyring: ClusterKeyring, keyFile: [UInt8], zone: Zone, isGenerated: Bool)
-        throws
-    {
+    private init(
+        root: NodeID, keyring: ClusterKeyring, keyFile: [UInt8], zone: Zone, isGenerated: Bool,
+        grantsTrust: Bool
+    ) throws {
         try self.init(data: [
             "root": Data("\(root)".utf8), "root.key": Data(keyFile),
             "secret": keyring.secrets[0].withBytes { Data($0) }, "rotations": Data(keyring.steps),
             "zone": Data(zone.text.utf8), "generated": Data("\(isGenerated)".utf8),
+            "trusted": Data((grantsTrust ? "\(root)" : "none").utf8),
         ])
     }
 
@@ -49,7 +55,8 @@ struct SharedClusterKeys: Sendable {
         try self.init(
             root: membership.root, keyring: keyring,
             keyFile: try PrivateFile.read(files.rootKey, limit: 1024),
-            zone: membership.certificate.zone, isGenerated: files.isGenerated)
+            zone: membership.certificate.zone, isGenerated: files.isGenerated,
+            grantsTrust: membership.certificate.roles.contains(.trustedInZone))
     }
 
     static func generate() throws -> SharedClusterKeys {
@@ -57,13 +64,15 @@ struct SharedClusterKeys: Sendable {
         guard let root = try NodeKey(seedBytes: seed)?.id else { throw WireError.truncated }
         return try SharedClusterKeys(
             root: root, keyring: ClusterKeyring(root: root, secret: try ClusterSecret.generate()),
-            keyFile: Array("\(keyHeader)\n\(Hex.encode(seed))\n".utf8), zone: .standard, isGenerated: true)
+            keyFile: Array("\(keyHeader)\n\(Hex.encode(seed))\n".utf8), zone: .standard, isGenerated: true,
+            grantsTrust: true)
     }
 
     /// Returns a token for this node. All members of a generated cluster have the root key, so requiring a second
     /// member to confirm a tag would protect nothing.
     func token(for enrollment: ClusterEnrollment, isHeadOffice: Bool) throws -> ClusterToken {
         var roles: Roles = isGenerated ? [.private, .resolver] : .private
+        if grantsTrust { roles.insert(.trustedInZone) }
         if isHeadOffice { roles.formUnion([.rollout, .issuer]) }
         var token = try enrollment.invitation(
             root: rootKey, first: root, secret: keyring.secrets[0], seeds: [], zone: zone,

@@ -16,7 +16,7 @@ package struct ClusterEnrollment {
     /// The lifetime of a certificate in seconds.
     package static let certificateLife = 2 * 365 * 86_400.0
 
-    /// Creates the root key and the cluster secret, and makes this node the first member.
+    /// Creates the root key and the cluster secret, and makes this node the first member, which its zone trusts.
     package func makeCluster(zone: Zone, roles: Roles) throws(CommandFailure) -> ClusterID {
         guard !folder.isJoined, access(folder.rootKey, F_OK) != 0 else {
             throw CommandFailure(
@@ -32,17 +32,23 @@ package struct ClusterEnrollment {
         let secret: ClusterSecret
         do { secret = try ClusterSecret.generate() } catch { throw CommandFailure(.unavailable, "\(error)") }
         let token = try invitation(
-            root: root, first: root.id, secret: secret, seeds: [], zone: zone, roles: roles, valid: 3600)
+            root: root, first: root.id, secret: secret, seeds: [], zone: zone,
+            roles: roles.union(.trustedInZone), valid: 3600)
         try accept(token)
         return ClusterID(root: root.id)
     }
 
-    /// Creates a join token for one node, or for many.
+    /// Creates a join token for one node, or for many. It passes on this node's `trustedInZone`, unless `roles`
+    /// withholds that, so a cluster that has never granted it does not begin to.
     /// - Parameter valid: the number of seconds for which the token can be used.
     package func invite(
         seeds: [ClusterSeed], zone: Zone, roles: Roles, valid: Double, isForMany: Bool = false
     ) throws(CommandFailure) -> ClusterToken {
         let (root, first) = try rootKey()
+        var roles = roles
+        if !roles.contains(.untrustedInZone), let own = try? ClusterMembership.read(folder.membership) {
+            roles.formUnion(own.certificate.roles.intersection(.trustedInZone))
+        }
         var token = try invitation(
             root: root, first: first, secret: try folder.readSecret(), seeds: seeds, zone: zone, roles: roles,
             valid: valid,
