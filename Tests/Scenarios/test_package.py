@@ -102,10 +102,10 @@ class Recipes(Installed):
         package = build_package(self)
         edge, second = self.machine("edge", package), self.machine("second", package)
         edge.connect(second)
-        install, create, invite, join, _ = recipe("docs/manual-setup.md", "Create a cluster by hand").split("\n\n")
-        edge.run(install + "\n" + create + "\n" + invite, "y\n")
-        second.put("token", edge.get("token"))
-        second.run(install + "\n" + join, "y\n")
+        for machine in edge, second:
+            machine.run("sudo apt install -y ./edgenode_*.deb")
+        token = re.search(r"echo (\S+) ", edge.run(recipe("docs/manual-setup.md", "Create a cluster")))[1]
+        self.assertIn("met 1 member: edge", second.run(recipe("docs/manual-setup.md", "Create a cluster", 1).replace("JOIN_TOKEN", token)))
         wait_until(lambda: "alive" in edge.run("sudo edgenode peers"), "the nodes meet")
         edge.run("sudo edgenode tls init")
         wait_until(lambda: "second.internal" in second.run("sudo edgenode tls show", check=False), "the member has a certificate")

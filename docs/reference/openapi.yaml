@@ -2456,6 +2456,7 @@ components:
         address: {type: string, description: The node's cluster address.}
         zone: {type: string, description: The node's zone.}
         roles: {type: array, items: {type: string}, description: The node's cluster roles.}
+        trust: {type: string, description: "Whether its zone trusts the node: `trusted`, `withheld` or `untrusted`."}
         holds: {type: integer, description: The number of objects that the node announces.}
         revocationList: {type: integer, description: The number of the current revocation list.}
         datagramsIn: {type: integer, description: The number of datagrams received.}
@@ -2486,6 +2487,7 @@ components:
         address: {type: string, description: The node's cluster address.}
         zone: {type: string, description: The node's zone.}
         roles: {type: array, items: {type: string}, description: The node's cluster roles.}
+        trust: {type: string, description: "Whether its zone trusts the node: `trusted`, `withheld` or `untrusted`."}
         state: {type: string, description: "`alive`, `suspect`, `dead` or `left`."}
         software: {type: string, description: The node's version of edgenode.}
         roundTrip: {type: number, description: The round-trip time in milliseconds.}

@@ -12,7 +12,8 @@ struct ClusterCommand: AsyncParsableCommand {
         abstract: "Create a cluster and manage its members.",
         subcommands: [
             ClusterInitCommand.self, ClusterInviteCommand.self, ClusterRevokeCommand.self,
-            ClusterGrantCommand.self, ClusterWithdrawCommand.self, ClusterMembersCommand.self,
+            ClusterTrustCommand.self, ClusterGrantCommand.self, ClusterWithdrawCommand.self,
+            ClusterMembersCommand.self,
             ClusterRotateCommand.self, ClusterLeaveCommand.self,
         ])
 
@@ -56,48 +57,19 @@ struct ClusterCommandContext {
         return roles
     }
 
+    /// Returns the value of `--valid` in seconds.
+    static func tokenLifetime(_ text: String) throws(CommandFailure) -> Double {
+        let seconds = try DurationText.parse(text, option: "--valid") / .seconds(1)
+        guard seconds > 0 else { throw CommandFailure(.usage, "--valid must be greater than 0 s") }
+        guard seconds > ClusterEnrollment.certificateLife else { return seconds }
+        Terminal.printError("--valid: limited to 730d, the lifetime of a membership")
+        return ClusterEnrollment.certificateLife
+    }
+
     static func zone(_ text: String) throws(CommandFailure) -> Zone {
         do throws(Zone.Malformed) { return try Zone(text) } catch {
             throw CommandFailure(.usage, "--zone: \(error)")
         }
-    }
-}
-
-struct ClusterInitCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "init",
-        abstract: "Create a cluster with this node as its first member.",
-        discussion: """
-            Creates the cluster secret and the root key (cluster/root.key in the data directory), which \
-            signs invitations and revocations. Nodes do not need root.key to run: move it to a safe place \
-            once all nodes have joined. Restart the node after this command.
-
-            EXAMPLE
-              edgenode cluster init --zone oslo
-            """)
-
-    @Option(name: .long, help: "The zone of this node.") var zone = Zone.standard.text
-    @Option(
-        name: .long,
-        help: "A cluster role for this node: private, resolver, rollout or issuer. May be repeated.")
-    var role: [String] = []
-    @OptionGroup var options: ConfigurationOptions
-
-    func run() async throws {
-        let location = try ClusterCommandContext(options)
-        let roles = try ClusterCommandContext.roles(role).union(
-            location.configuration.tlsDirectory.isIssuer ? .issuer : [])
-        let cluster = try location.admission.makeCluster(
-            zone: try ClusterCommandContext.zone(zone), roles: roles)
-        Terminal.show("created cluster \(cluster)")
-        Terminal.show("its root key is \(location.folder.rootKey): keep it safe, preferably off this machine")
-        if !roles.contains(.private) {
-            let name = location.configuration.node.shownName ?? "\(location.admission.key.id)"
-            Terminal.show(
-                "peers will not serve private content to this node; to allow that, start the node and run: edgenode cluster grant \(name) private"
-            )
-        }
-        Terminal.show("next: start or restart the node, then run: edgenode cluster invite")
     }
 }
 
@@ -108,7 +80,8 @@ struct ClusterInviteCommand: AsyncParsableCommand {
         discussion: """
             A token admits one node; keep it secret until it has been used. It includes the seed addresses, \
             so the new node needs nothing else, and no member has to be online when it joins. The command \
-            that revokes the token is printed to standard error.
+            that revokes the token is printed to standard error. If this node is trusted in its zone, the new \
+            node is trusted in its own, unless you pass --untrusted.
 
             With --reusable, the token admits any number of nodes and must stay secret until it expires \
             (--valid). Use this for machine images and DaemonSets, whose nodes join automatically \
@@ -121,7 +94,8 @@ struct ClusterInviteCommand: AsyncParsableCommand {
               edgenode cluster invite --reusable --valid 30d --zone oslo > join.token
             """)
 
-    @Option(name: .long, help: "The zone of the new node.") var zone = Zone.standard.text
+    @Option(name: .long, help: "The zone of the new node.") var zone = SetupOptions.Name(
+        default: Zone.standard.text)
     @Option(
         name: .long,
         help: "A cluster role for the new node: private, resolver, rollout or issuer. May be repeated.")
@@ -143,12 +117,7 @@ struct ClusterInviteCommand: AsyncParsableCommand {
 
     func run() async throws {
         let location = try ClusterCommandContext(options)
-        var seconds = try DurationText.parse(valid, option: "--valid") / .seconds(1)
-        guard seconds > 0 else { throw CommandFailure(.usage, "--valid must be greater than 0 s") }
-        if seconds > ClusterEnrollment.certificateLife {
-            seconds = ClusterEnrollment.certificateLife
-            Terminal.printError("--valid: limited to 730d, the lifetime of a membership")
-        }
+        let seconds = try ClusterCommandContext.tokenLifetime(valid)
         guard count >= 1, count <= 1000 else {
             throw CommandFailure(.usage, "--count must be between 1 and 1000")
         }
@@ -167,9 +136,16 @@ struct ClusterInviteCommand: AsyncParsableCommand {
                 "peers will not serve private content to nodes that join with this token; to allow that, invite with --role private"
             )
         }
+        if zone.given == nil,
+            let own = try? ClusterMembership.read(location.folder.membership).certificate.zone,
+            own != .standard
+        {
+            Terminal.printError(
+                "the token is for the zone \(zone.text); for this node's zone, invite with --zone \(own)")
+        }
         for _ in 0..<count {
             let token = try location.admission.invite(
-                seeds: seeds, zone: try ClusterCommandContext.zone(zone), roles: roles, valid: seconds,
+                seeds: seeds, zone: try ClusterCommandContext.zone(zone.text), roles: roles, valid: seconds,
                 isForMany: reusable)
             Terminal.show(token.text)
             Terminal.printError("to revoke this token: edgenode cluster revoke \(token.invitation.serial)")

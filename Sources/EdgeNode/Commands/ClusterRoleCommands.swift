@@ -67,7 +67,7 @@ struct ClusterWithdrawCommand: AsyncParsableCommand {
     }
 }
 
-/// Issues a certificate with different roles for a member and distributes it through the running node.
+/// Changes the named roles of one member.
 struct RoleChange {
     let node: String
     let roles: Roles
@@ -90,28 +90,25 @@ struct RoleChange {
                 "this cluster's members are listed in the configuration: change `roles` there on every member, then restart them"
             )
         }
-        let report = try await PeersCommand.report(options)
-        let found = try RevocationSubject.member(node, of: report)
-        let running = try location.configuration.nodeIfRunning()
-        guard let running, let known = try await running.certificate(of: found) else {
+        let renewal = try await CertificateRenewal(location)
+        let found = try RevocationSubject.member(node, of: renewal.report)
+        switch try await renewal.change(found, { change($0, roles) }) {
+        case .unknown:
             throw CommandFailure(
                 .unavailable,
                 "cannot change the roles of \(node): the running node has not received that member's certificate; check `edgenode peers`"
             )
-        }
-        let next = change(known.roles, roles)
-        guard next != known.roles else {
-            return ["nothing to change: the roles of \(node) are already: \(known.roles)"]
-        }
-        guard try await running.apply(location.admission.renew(known, roles: next)) else {
+        case .rejected:
             throw CommandFailure(
                 .unavailable,
                 "the running node rejected the change: \(node) may have been revoked; see `edgenode peers`"
             )
+        case .unchanged(let roles): return ["nothing to change: the roles of \(node) are already: \(roles)"]
+        case .changed(let roles):
+            return [
+                "the roles of \(node) are now: \(roles)",
+                "the running node is distributing the change to all members",
+            ]
         }
-        return [
-            "the roles of \(node) are now: \(next)",
-            "the running node is distributing the change to all members",
-        ]
     }
 }

@@ -25,12 +25,13 @@ enum CommandIndex {
         Group(
             title: "Sites and clusters",
             common: [
+                (ClusterCommand.self, "Create a cluster and manage its members"),
                 (SiteCommand.self, "Add, replace and remove sites"),
                 (JoinCommand.self, "Join a site or a cluster with a token"),
                 (RolloutCommand.self, "Send a release to sites, and wait until it has arrived"),
                 (FleetCommand.self, "Show the state of every site"),
             ],
-            others: [ClusterCommand.self, PeersCommand.self, PackageCommand.self]),
+            others: [PeersCommand.self, PackageCommand.self]),
         Group(
             title: "Content",
             common: [
@@ -86,9 +87,12 @@ enum CommandIndex {
         return """
             edgenode is a peer-to-peer cache for Go modules and container images.
 
-            Three ways to start:
+            Four ways to start:
               A cache on one machine    edgenode run
                                         eval "$(edgenode client-config go)"  # second shell
+              A cluster of machines     sudo edgenode cluster init --start --zone oslo
+                                        echo TOKEN | sudo edgenode join - --start
+                                        or seeds and a token file in cluster.toml
               A head office with sites  sudo edgenode setup --name office.corp.example
                                         sudo edgenode site add shop-oslo
                                         echo TOKEN | sudo edgenode join -    # at the site
@@ -98,7 +102,7 @@ enum CommandIndex {
             \(sections.joined(separator: "\n\n"))
 
             edgenode help COMMAND  shows a command's options and examples.
-            edgenode help all      also lists backup, login, tls, cluster, export and more.
+            edgenode help all      also lists backup, login, tls, peers, export and more.
             """
     }
 }

@@ -58,7 +58,8 @@ struct ConfigCommand: ParsableCommand {
                 throw CommandFailure(first.status, mistakes.map(\.message).joined(separator: "\n"))
             }
             let hosting = configuration.hostingWarnings(as: configuration.storedMembership)
-            for warning in configuration.unknownNameWarnings + hosting.map(\.description) {
+            let membership = configuration.membershipNotice.map { ["\($0)"] } ?? []
+            for warning in configuration.unknownNameWarnings + hosting.map(\.description) + membership {
                 Terminal.printError("edgenode: warning: \(warning)")
             }
             Terminal.show("\(file ?? "the defaults (no configuration file)"): no errors")

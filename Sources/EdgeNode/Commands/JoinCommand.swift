@@ -1,6 +1,5 @@
 import ArgumentParser
 import FleetModel
-import Gossip
 import HeadOfficeSetup
 import NodeCluster
 import Support
@@ -16,8 +15,11 @@ struct JoinCommand: AsyncParsableCommand {
 
             With a token from `edgenode setup --add-node`, the machine becomes a further head office node.
 
-            With a token from `edgenode cluster invite`, no member has to be online. Start or restart the node after \
-            joining.
+            With a token from `edgenode cluster init` or `cluster invite`, no member has to be online. With --start, \
+            the node listens on the network, the service starts, and the command reports the members that it has met \
+            and prints the commands for the clients. It can be repeated. The token decides whether private content is \
+            shared; --share-private and --no-share-private fail if it differs. Without --start, start or restart the \
+            node after joining.
 
             Use - to read the token from standard input, which keeps it out of the process list and of sudo's log. \
             The token may be quoted or wrapped over lines.
@@ -25,13 +27,8 @@ struct JoinCommand: AsyncParsableCommand {
             EXAMPLES
               echo edgenode-site-... | sudo edgenode join -
               sudo edgenode join - --proxy http://proxy.corp.example:3128 --json < token
-              edgenode join edgenode-join-v1:...
+              echo edgenode-join-v1:... | sudo edgenode join - --start --seed 10.0.0.2
             """)
-
-    private struct ClusterResult: Encodable {
-        let changed: Bool
-        let cluster: String
-    }
 
     @Argument(help: ArgumentHelp("The token, or - for standard input.", valueName: "token"))
     var token: String
@@ -47,39 +44,39 @@ struct JoinCommand: AsyncParsableCommand {
             "The HTTP proxy for the head office, which the node saves. The default is https_proxy, or else the "
                 + "saved proxy. An empty value removes it.", valueName: "url"))
     var proxy: String?
-    @Flag(help: "Succeed if the node is already in the token's cluster. A site token implies this.")
+    @Flag(
+        help:
+            "With a cluster token, also listen on the network and start the service. Other tokens imply this."
+    )
+    var start = false
+    @Option(
+        help: ArgumentHelp(
+            "A member to contact besides those in the token. May be repeated.", valueName: "host[:port]"))
+    var seed: [String] = []
+    @OptionGroup var sharing: PrivateSharing
+    @Flag(help: "Succeed if the node is already in the token's cluster. A site token and --start imply this.")
     var ifMissing = false
     @Flag(help: "Print one JSON object.") var json = false
     @OptionGroup var options: ConfigurationOptions
 
     func run() async throws {
         let text = try TokenInput.text(of: token)
-        if PastedToken.contains(SiteToken.prefix, in: text) {
+        let isForSite = PastedToken.contains(SiteToken.prefix, in: text)
+        let isForHeadOffice = PastedToken.contains(NodeToken.prefix, in: text)
+        if !start || isForSite || isForHeadOffice, !seed.isEmpty || sharing.sharePrivate != nil {
+            throw CommandFailure(
+                .usage, "--seed and --share-private need --start and a token from `edgenode cluster`")
+        }
+        if isForSite {
             return try await SiteJoin(command: self).run(try SiteToken(parsing: text))
         }
         guard site == nil, !newKey, proxy == nil else {
             throw CommandFailure(
                 .usage, "--site, --new-key and --proxy need a token from `edgenode site add`")
         }
-        if PastedToken.contains(NodeToken.prefix, in: text) {
-            return try await SetupJoin(text, options: options, json: json).run()
+        guard isForHeadOffice else {
+            return try await ClusterJoin(command: self, token: try ClusterToken(parsing: text)).run()
         }
-        try joinCluster(try ClusterToken(parsing: text))
-    }
-
-    private func joinCluster(_ token: ClusterToken) throws {
-        let location = try ClusterCommandContext(options)
-        let cluster = "\(ClusterID(root: token.root))"
-        let isMember =
-            ifMissing && (try? ClusterMembership.read(location.folder.membership))?.root == token.root
-        if !isMember { try location.admission.join(token) }
-        if json {
-            try FleetText.show(json: ClusterResult(changed: !isMember, cluster: cluster))
-        } else if isMember {
-            Terminal.show("this node is already in the cluster \(cluster); nothing changed")
-        } else {
-            Terminal.show("joined the cluster \(cluster), zone \(token.invitation.zone)")
-            Terminal.show("next: start or restart the node")
-        }
+        try await SetupJoin(text, options: options, json: json).run()
     }
 }

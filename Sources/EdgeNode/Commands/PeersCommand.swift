@@ -32,7 +32,10 @@ struct PeersCommand: AsyncParsableCommand {
     }
 
     static func report(_ options: ConfigurationOptions) async throws -> ClusterSummary {
-        let configuration = try options.loadForRunningNode()
+        try await report(of: try options.loadForRunningNode())
+    }
+
+    static func report(of configuration: NodeConfiguration) async throws -> ClusterSummary {
         let client = try configuration.runningNode()
         guard let report = try await client.cluster() else {
             if let reason = try await client.status().report.node.aloneBecause {
@@ -78,6 +81,17 @@ struct PeersCommand: AsyncParsableCommand {
                 lines.append(
                     "the certificate of \(short(peer.node)) expires in \(pluralize(days, "day")); invite the node again"
                 )
+            }
+        }
+        let trust =
+            [(report.name ?? short(report.node), report.trust)]
+            + report.peers.map { ($0.name ?? short($0.node), $0.trust) }
+        for (state, reason) in [
+            (ZoneTrust.untrusted, "see edgenode doctor"), (.withheld, "the trust was withheld"),
+        ] {
+            let names = trust.filter { $0.1 == state.rawValue }.map(\.0)
+            if !names.isEmpty {
+                lines.append("not trusted in their zone: \(abridged(names.sorted(), to: 20)); \(reason)")
             }
         }
         lines += report.sharedKeys

@@ -1,3 +1,5 @@
+import Glibc
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import Support
@@ -33,5 +35,57 @@ struct SetupActivation {
             }
         }
         return try await SetupActivation(configuration, file: file, restarts: restarts)
+    }
+
+    /// The same for `--start`, which also restarts a node that runs without systemd.
+    static func joiningCluster(_ configuration: NodeConfiguration, file: String?) async throws
+        -> SetupActivation
+    {
+        let data = DataDirectory(configuration.node.dataDirectory)
+        guard data.isInUse else {
+            return try await SetupActivation(configuration, file: file, restarts: true)
+        }
+        // The node may be starting, or restarting because its token file has appeared.
+        var state: (run: RunFile, isMember: Bool)?
+        _ = try await PeriodicTask.poll(every: .milliseconds(200), within: .seconds(30)) {
+            guard let run = try RunFile.read(from: data.runFile) else { return false }
+            do { state = (run, try await NodeClient(run, in: data).cluster() != nil) } catch is NodeClient
+                .Unreachable
+            {
+                return false
+            }
+            return true
+        }
+        guard let (run, isMember) = state else { throw data.unreachableNode }
+        // A node that was started without systemd holds the store, so the service could not start beside it.
+        if SystemService.manages(file), SystemService.isActive {
+            return try await SetupActivation(configuration, file: file, restarts: !isMember)
+        }
+        var activation = try await SetupActivation(configuration, file: nil, restarts: !isMember)
+        if !activation.isCurrent, try await restart(run, in: data) {
+            (activation.changed, activation.isCurrent) = (true, true)
+        }
+        return activation
+    }
+
+    /// Asks a node to restart within its process, and waits until it serves again.
+    /// - Returns: false if the node ignores the request, as an earlier release does.
+    private static func restart(_ previous: RunFile, in data: DataDirectory) async throws -> Bool {
+        try PrivateFile.write([], to: data.restartRequest)
+        defer { unlink(data.restartRequest) }
+        let isAccepted = try await PeriodicTask.poll(every: .milliseconds(100), within: .seconds(15)) {
+            access(data.restartRequest, F_OK) != 0
+        }
+        guard isAccepted else { return false }
+        var isServing = false
+        _ = try await PeriodicTask.poll(every: .milliseconds(100), within: .seconds(120)) {
+            isServing = try RunFile.read(from: data.runFile).map { $0 != previous } ?? false
+            return isServing || kill(previous.process, 0) != 0 && errno == ESRCH && !data.isInUse
+        }
+        guard isServing else {
+            throw CommandFailure(
+                .unavailable, "the settings are saved, but the node failed to restart; see its log")
+        }
+        return true
     }
 }

@@ -5,28 +5,29 @@ import NodeConfig
 import NodeEnvironment
 import Support
 
-/// conf.d/setup.toml, which `edgenode setup` writes. It is the only configuration file in a backup.
+/// A file in conf.d that a command writes. That of `edgenode setup` is the only configuration file in a backup.
 struct SetupFile {
     /// The key in a snapshot's `files`.
     static let backupName = "conf.d/setup.toml"
 
     let main: String
     private let directory: String
-    var path: String { directory + "/setup.toml" }
+    private let name: String
+    var path: String { "\(directory)/\(name).toml" }
     var absolutePath: String {
         path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
     }
-    private var unshownPath: String { directory + "/.setup-unshown-tokens" }
+    private var unshownPath: String { "\(directory)/.\(name)-unshown-tokens" }
     var exists: Bool { access(path, F_OK) == 0 }
 
     /// - Parameter file: the main configuration file, if there is one.
-    init(beside file: String?) throws(CommandFailure) {
+    init(beside file: String?, name: String = "setup") throws(CommandFailure) {
         let main = file ?? ConfigurationFile.userFile() ?? ConfigurationFile.systemWide
         guard let directory = ConfigurationFile.dropInDirectory(of: main) else {
             throw CommandFailure(
                 .usage, "conf.d is read only beside a file named cluster.toml; rename \(main)")
         }
-        (self.main, self.directory) = (main, directory)
+        (self.main, self.directory, self.name) = (main, directory, name)
     }
 
     /// Returns nil if the file does not exist.

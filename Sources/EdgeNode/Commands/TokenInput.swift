@@ -7,7 +7,7 @@ import Support
 /// Takes a pasted token from a command's arguments or from standard input.
 enum TokenInput {
     private static let commands = [["join"], ["site", "revoke"], ["cluster", "revoke"]]
-    private static let optionsWithValues: Set = ["--config", "--site", "--proxy", "--url"]
+    private static let optionsWithValues: Set = ["--config", "--site", "--proxy", "--url", "--seed"]
     private static let sizeLimit = 1 << 20
 
     /// Returns the command line with a split token as one argument.

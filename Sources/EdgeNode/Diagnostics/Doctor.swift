@@ -100,7 +100,9 @@ struct Doctor: Sendable {
             findings.append(
                 .good("node", "version \(status.version) is running as process \(running.process)"))
         }
-        findings += status.problems.map { .bad("node", $0) }
+        // The local findings already have this problem.
+        let reported = try await StateFile.onThread { [saved] in saved.membershipNotice?.description }
+        findings += status.problems.filter { $0 != reported }.map { .bad("node", $0) }
         // The other upstreams are probed directly.
         for upstream in status.upstreams where !upstream.isHealthy {
             if upstream.name.hasPrefix("git ") {
@@ -134,6 +136,7 @@ struct Doctor: Sendable {
         }
         let mode = cluster.configuration.mode.cluster
         findings += members.sharedKeys.map { .bad("key", $0, "on the cloned machine, \(mode.cloneRemedy)") }
+        findings += cluster.trust(members)
         if case .site(let list, _, _) = mode, list.members.count == 1 { return findings }
         if cluster.isOnlyPod, members.peers.isEmpty { return findings }
         let connectivityProbes = try await client.connectivityProbes()

@@ -126,6 +126,9 @@ package final class Node: Sendable {
                 enrollment: EnrollmentWatcher(configuration, logger: logger), kubernetes: kubernetes,
                 cluster: cluster,
                 headOffice: cluster == nil && trouble == nil ? HeadOfficeWatcher(folder) : nil,
+                membership: MembershipWatcher(
+                    configuration, key: key, isInCluster: cluster != nil, hasStartupError: trouble != nil,
+                    logger: output.logger("cluster")),
                 settings: settings)
             parts.status.follows(restarts)
             parts.persistent.diagnostics.connect(

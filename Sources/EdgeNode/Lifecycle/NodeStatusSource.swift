@@ -146,6 +146,7 @@ final class NodeStatusSource: StatusSource {
         let checks = asked.withLock { $0 }.checks()
         let others = await [
             guaranteeCheck(), hostedSpace.check(), containerdCheck(), HeadOfficeReport.check(),
+            restarts.withLock { $0 }?.membership.check,
         ].compactMap(\.self)
         if !checks.isEmpty || !others.isEmpty { status.checks = checks + others }
         await fleet.complete(&status, joinProblems: restarts.withLock { $0 }?.problems ?? [])

@@ -9,7 +9,7 @@ struct RestartWatcher: Sendable {
     enum Reason: Sendable {
         /// The node has joined a site, and has this configuration.
         case enrolled(NodeConfiguration)
-        /// Without a change, a command has already saved the membership.
+        /// Without a change, the membership is already saved.
         case clusterChanged(KubernetesMembership.Change?)
         /// The head office has changed a key that is read only at startup.
         case settingsChanged
@@ -20,6 +20,7 @@ struct RestartWatcher: Sendable {
     let cluster: ClusterRuntime?
     /// Nil if the node has joined a cluster already.
     let headOffice: HeadOfficeWatcher?
+    let membership: MembershipWatcher
     let settings: SettingsUpdater
 
     /// The failures that keep the node out of its site or cluster.
@@ -30,6 +31,7 @@ struct RestartWatcher: Sendable {
         await withTaskGroup(of: Reason?.self) { group in
             group.addTask { await enrollment.next(reading: reading).map { .enrolled($0) } }
             group.addTask { (try? await settings.needsRestart.wait { $0 }) == true ? .settingsChanged : nil }
+            group.addTask { await membership.waitForChange() ? .clusterChanged(nil) : nil }
             if let kubernetes { group.addTask { await kubernetes.run(cluster).map { .clusterChanged($0) } } }
             if let headOffice {
                 group.addTask { await headOffice.waitForCluster() ? .clusterChanged(nil) : nil }

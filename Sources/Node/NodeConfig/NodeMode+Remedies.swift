@@ -4,7 +4,7 @@ extension NodeMode {
         switch (site, cluster) {
         case (.corrupt(let failure), _): "\(failure)"
         case (_, .kubernetes): "it joins the other pods once it can use their Secret; see `edgenode status`"
-        default: "create one with `edgenode cluster init`, or join one with `edgenode join`"
+        default: "create one with `edgenode cluster init --start`, or join one with `edgenode join`"
         }
     }
 }
@@ -43,6 +43,13 @@ extension NodeMode.Cluster {
             "to replace the site's secret and CA, run `edgenode site remove \(name)` and `edgenode site add \(name)` "
                 + "with the site's settings at the head office, then join each node with the new token"
         }
+    }
+
+    /// How the members of a zone come to trust each other.
+    package var trustRemedy: String {
+        list == nil
+            ? "on the node with the root key, run: edgenode cluster trust"
+            : "add \"resolver\" to `roles` in the [[cluster.member]] table of each member to trust, on every member, and restart them"
     }
 
     /// How to give this node a role. The nodes of a site need a member list of their own for that.

@@ -4,10 +4,10 @@ import Gossip
 import Support
 
 /// The logic of the commands that create a cluster, invite nodes and join, without terminal I/O.
-package struct ClusterEnrollment {
+package struct ClusterEnrollment: Sendable {
     package let folder: ClusterDirectory
     package let key: NodeKey
-    package var now: () -> Date = { max(Date(), TrustedClock.build) }
+    package var now: @Sendable () -> Date = { max(Date(), TrustedClock.build) }
 
     package init(folder: ClusterDirectory, key: NodeKey) {
         (self.folder, self.key) = (folder, key)
@@ -114,12 +114,7 @@ package struct ClusterEnrollment {
     }
 
     func accept(_ token: ClusterToken) throws(CommandFailure) {
-        guard now() <= token.invitation.deadline else {
-            throw CommandFailure(
-                .noPermission,
-                "the token expired at \(token.invitation.deadline.ISO8601Format()) (the local time is \(now().ISO8601Format())); correct the clock, or create a new token with `edgenode cluster invite`"
-            )
-        }
+        try token.checkDeadline(now: now())
         do {
             let oneTime = try key(token.keySeed)
             let certificate = NodeCertificate(

@@ -203,17 +203,14 @@ package final class ClusterRuntime: Sendable {
     private static func join(
         _ file: String, _ files: ClusterDirectory, key: NodeKey, logger: Logger
     ) throws(ClusterStartupError) {
-        // A container may start before its cluster has been created.
-        guard access(file, F_OK) == 0 || errno != ENOENT else {
-            return logger.warning(
-                "the join token file does not exist yet; running without a cluster",
-                metadata: ["file": "\(file)"])
-        }
         do throws(CommandFailure) {
-            let text = try NodeSecrets.joinToken(in: file)
-            // A site token needs the head office, so the node uses it after it has started.
-            if PastedToken.contains(SiteToken.prefix, in: text) { return }
-            let token = try ClusterToken(parsing: text)
+            let content = try JoinTokenFile(file)
+            if case .absent = content {
+                logger.warning(
+                    "the join token file does not exist yet; running without a cluster",
+                    metadata: ["file": "\(file)"])
+            }
+            guard case .cluster(let token) = content else { return }
             try ClusterEnrollment(folder: files, key: key).join(token)
             logger.notice(
                 "joined the cluster",

@@ -1,4 +1,5 @@
 import FleetModel
+import FoundationEssentials
 import Gossip
 import Support
 
@@ -48,6 +49,15 @@ package struct ClusterToken: Sendable {
             try keyring.append(steps: rotations)
             return keyring
         }
+    }
+
+    func checkDeadline(now: Date) throws(CommandFailure) {
+        guard now > invitation.deadline else { return }
+        throw CommandFailure(
+            .noPermission,
+            "the token expired at \(invitation.deadline.ISO8601Format()) (the local time is \(now.ISO8601Format())); "
+                + "correct the clock, or create a new token with the `edgenode cluster init` or `edgenode cluster invite` command that created this one"
+        )
     }
 
     /// Accepts a token as it was pasted; see `PastedToken`.

@@ -12,6 +12,8 @@ package struct PeerSummary: Codable, Sendable {
     package var address: String
     package var zone: String
     package var roles: [String]
+    /// A `ZoneTrust`. Nil in the report of an earlier release.
+    package var trust: String?
     package var state: String
     package var software: String
     /// The round-trip time in milliseconds.
@@ -35,7 +37,7 @@ package struct PeerSummary: Codable, Sendable {
     var keyPlaces: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case node, name, address, zone, roles, state, software, roundTrip, throughput
+        case node, name, address, zone, roles, trust, state, software, roundTrip, throughput
         case holds, bytesIn, bytesOut, failures
         case penalizedFor = "blamedFor"
         case expiresInDays, silence, gossipOverTCP, keyPlaces
@@ -66,6 +68,8 @@ package struct ClusterSummary: Codable, Sendable {
     package var address: String
     package var zone: String
     package var roles: [String]
+    /// A `ZoneTrust`. Nil in the report of an earlier release.
+    package var trust: String?
     package var holds: Int
     var revocationList: UInt64
     var datagramsIn: UInt64
@@ -109,11 +113,13 @@ extension ClusterRuntime: ClusterAdministration {
         let peers = network.counters.peers
         let counters = gossip.counters
         let credentials = gossip.credentials
+        let trust = ZoneTrust.of(gossip)
         return ClusterSummary(
             cluster: "\(credentials.cluster)", node: "\(credentials.id)",
             name: gossip.certifiedRecord.record.name,
             address: "\(gossip.endpoint)",
-            zone: credentials.zone.text, roles: gossip.roles.names, holds: gossip.inventoryCount,
+            zone: credentials.zone.text, roles: gossip.roles.names, trust: trust[credentials.id]?.rawValue,
+            holds: gossip.inventoryCount,
             revocationList: gossip.revocationNumber, datagramsIn: counters.datagramsIn,
             datagramsOut: counters.datagramsOut, datagramBytesIn: counters.bytesIn,
             datagramBytesOut: counters.bytesOut,
@@ -123,7 +129,8 @@ extension ClusterRuntime: ClusterAdministration {
                     return PeerSummary(
                         node: "\(view.node)", name: view.name, address: "\(view.endpoint)",
                         zone: view.zone.text,
-                        roles: view.roles.names, state: view.state.rawValue, software: view.software,
+                        roles: view.roles.names, trust: trust[view.node]?.rawValue,
+                        state: view.state.rawValue, software: view.software,
                         roundTrip: view.roundTrip.map { $0 / .milliseconds(1) }, throughput: view.throughput,
                         holds: view.inventoryCount, bytesIn: moved.bytesIn, bytesOut: moved.bytesOut,
                         failures: moved.failures, penalizedFor: moved.lastBadData,

@@ -44,6 +44,8 @@ package struct DataDirectory: Sendable {
     package var recentLog: String { path + "/recent.log" }
     /// The file that tells commands how to reach the running node.
     package var runFile: String { path + "/run.json" }
+    /// The empty file with which a command asks the running node to restart. The node deletes it.
+    package var restartRequest: String { path + "/restart-request" }
 
     /// Returns the path of the audit file, or nil if none is configured.
     package func auditFile(_ settings: AuditSettings) -> String? {

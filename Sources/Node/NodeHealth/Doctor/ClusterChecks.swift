@@ -29,9 +29,16 @@ package struct ClusterChecks {
 
     /// Checks the secret, the certificate and the revocation list on disk.
     package func papers(_ wall: Date = Date()) -> [Finding] {
-        guard configuration.isClusterMember else {
-            return [.good("cluster", "this node is not in a cluster")]
+        let notice: [Finding]? = configuration.membershipNotice.map {
+            [$0.isProblem ? .bad("cluster", $0.text, $0.remedy) : .warning("cluster", $0.text, $0.remedy)]
         }
+        guard configuration.isClusterMember else {
+            return notice ?? [.good("cluster", "this node is not in a cluster")]
+        }
+        return membership(wall) + (notice ?? [])
+    }
+
+    private func membership(_ wall: Date) -> [Finding] {
         guard let key else {
             return [
                 .bad(
@@ -54,6 +61,7 @@ package struct ClusterChecks {
             let credentials = try ClusterCredentials(
                 key: key, secret: try mode.readSecret(of: list), members: list.members)
             return [.good("cluster", "\(credentials.cluster), with members listed in \(source)")]
+                + trust(in: list, zone: credentials.zone)
         } catch {
             return [.bad("cluster", "\(error)")]
         }
@@ -106,6 +114,33 @@ package struct ClusterChecks {
                 "membership", "\($0.address): \($0.reason)",
                 "if this node should be a member: " + mode.admissionRemedy)
         }
+    }
+
+    // MARK: trust
+
+    /// Reports the members of this node's zone that have never been granted its trust. For a member list, `papers`
+    /// does that.
+    package func trust(_ report: ClusterSummary) -> [Finding] {
+        mode.list == nil ? finding(untrusted: report.zoneMembers(.untrusted), zone: report.zone) : []
+    }
+
+    private func trust(in list: NodeMode.MemberList, zone: Zone) -> [Finding] {
+        let trust = ZoneTrust.of(list.members.map { ($0.key, $0.zone, $0.roles) })
+        let untrusted = list.members.filter { $0.zone == zone && trust[$0.key] == .untrusted }
+        return finding(untrusted: untrusted.map { $0.address ?? "\($0.key)" }, zone: zone.text)
+    }
+
+    private func finding(untrusted names: [String], zone: String) -> [Finding] {
+        guard !names.isEmpty else { return [] }
+        let shown =
+            names.prefix(8).joined(separator: ", ") + (names.count > 8 ? " and \(names.count - 8) more" : "")
+        return [
+            .warning(
+                "trust",
+                "the zone \(zone) does not trust \(shown): during an outage, a tag, version list or private module that "
+                    + "only one untrusted member has cached fails on the other nodes",
+                mode.trustRemedy)
+        ]
     }
 
     // MARK: connectivity

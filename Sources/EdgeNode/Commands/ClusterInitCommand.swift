@@ -1,0 +1,257 @@
+import ArgumentParser
+import FoundationEssentials
+import Glibc
+import Gossip
+import NodeCluster
+import NodeEnvironment
+import Support
+
+struct ClusterInitCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "init",
+        abstract: "Create a cluster with this node as its first member.",
+        discussion: """
+            With --start, the node listens on the network, the service starts, and the command prints the command \
+            for the other machines. With --token-file, it writes their token to a file, for cluster.join_token_file. \
+            Both forms can be repeated to get another token. The members of a zone trust each other's tags and \
+            version lists, so keep the token secret.
+
+            Without these options, the command only creates the cluster. Restart the node after it.
+
+            The root key (cluster/root.key in the data directory) signs tokens and revocations. Nodes do not need \
+            it to run: move it to a safe place once all nodes have joined.
+
+            EXAMPLES
+              sudo edgenode cluster init --start --zone oslo
+              sudo edgenode cluster init --start --share-private --valid 1h --json
+              sudo edgenode cluster init --zone oslo --token-file /etc/edgenode/join.token
+            """)
+
+    private struct Output: Encodable {
+        let changed: Bool
+        let cluster: String
+        let zone: String
+        let sharesPrivate: Bool
+        let expires: String
+        /// The next two are nil with `--token-file`.
+        let token: String?
+        let command: String?
+        /// The rest is nil without `--start`.
+        let running: Bool?
+        let clientCommand: String?
+        let goCommand: String?
+    }
+
+    /// Each seed makes the token about 60 characters longer.
+    private static let seedLimit = 4
+
+    @Option(name: .long, help: "The zone of this node.") var zone = SetupOptions.Name(
+        default: Zone.standard.text)
+    @Flag(help: "Listen on the network, start the service, and print the command for the other machines.")
+    var start = false
+    @Option(help: ArgumentHelp("Write the token for the other machines to this file.", valueName: "file"))
+    var tokenFile: String?
+    @OptionGroup var sharing: PrivateSharing
+    @Option(help: ArgumentHelp("How long the token is valid. The default is 7d.", valueName: "duration"))
+    var valid: String?
+    @Option(
+        name: .long,
+        help: "A cluster role for this node: private, resolver, rollout or issuer. May be repeated.")
+    var role: [String] = []
+    @Flag(help: "Print one JSON object.") var json = false
+    @OptionGroup var options: ConfigurationOptions
+
+    func validate() throws {
+        if !start, tokenFile == nil, json || valid != nil || sharing.sharePrivate != nil {
+            throw ValidationError("--share-private, --valid and --json need --start or --token-file")
+        }
+        if sharing.sharePrivate == false, role.contains("private") {
+            throw ValidationError("--no-share-private and --role private exclude each other")
+        }
+    }
+
+    func run() async throws {
+        guard !start, tokenFile == nil else { return try await runWithToken() }
+        let location = try ClusterCommandContext(options)
+        let roles = try ClusterCommandContext.roles(role)
+        try create(location, roles: roles)
+        if !roles.contains(.private) {
+            let name = location.configuration.node.shownName ?? "\(location.admission.key.id)"
+            Terminal.show(
+                "peers will not serve private content to this node; to allow that, start the node and run: edgenode cluster grant \(name) private"
+            )
+        }
+        Terminal.show("next: start or restart the node, then run: edgenode cluster invite")
+    }
+
+    private func create(_ location: ClusterCommandContext, roles: Roles) throws {
+        let cluster = try location.admission.makeCluster(
+            zone: try ClusterCommandContext.zone(zone.text),
+            roles: roles.union(location.configuration.tlsDirectory.isIssuer ? .issuer : []))
+        say("created cluster \(cluster)")
+        say("its root key is \(location.folder.rootKey): keep it safe, preferably off this machine")
+    }
+
+    private func runWithToken() async throws {
+        let lifetime = try ClusterCommandContext.tokenLifetime(valid ?? "7d")
+        let starter = start ? try ClusterStart(options) : nil
+        let location = try ClusterCommandContext(options)
+        let isNew = !location.folder.isJoined
+        try check(location, isNew: isNew)
+        if isNew {
+            var roles = try ClusterCommandContext.roles(role)
+            let question = "Share private images and modules between the nodes of this cluster?"
+            if try roles.contains(.private) || sharing.choice(asking: question, default: false, json: json) {
+                roles.insert(.private)
+            }
+            try create(location, roles: roles)
+        }
+        let outcome = try await starter?.run(say: say)
+        let hasNewRoles = isNew ? false : try await changeSharing(location)
+
+        let own = try ClusterMembership.read(location.folder.membership).certificate
+        let token = try location.admission.invite(
+            seeds: outcome.map { seeds(location, $0.report) } ?? [], zone: own.zone,
+            roles: own.roles.intersection(.private), valid: lifetime, isForMany: true)
+        if let tokenFile { try write(token, to: tokenFile) }
+        say(
+            PrivateSharing.summary(
+                isShared: own.roles.contains(.private), remedy: "repeat this command with --share-private"))
+        let command = tokenFile == nil ? "echo \(token.text) | sudo edgenode join - --start" : nil
+        let clients = outcome.map { ZoneClients($0) }
+        guard json else {
+            let lines = instructions(for: token, command: command, location) + (clients?.lines ?? [])
+            return lines.forEach(Terminal.show)
+        }
+        try FleetText.show(
+            json: Output(
+                changed: isNew || hasNewRoles || outcome?.changed == true || tokenFile != nil,
+                cluster: "\(own.cluster)", zone: own.zone.text, sharesPrivate: own.roles.contains(.private),
+                expires: token.invitation.deadline.ISO8601Format(), token: command == nil ? nil : token.text,
+                command: command, running: outcome.map { $0.report != nil }, clientCommand: clients?.command,
+                goCommand: clients?.goCommand))
+    }
+
+    /// Fails before anything is changed.
+    private func check(_ location: ClusterCommandContext, isNew: Bool) throws {
+        try location.checkUsesInvitations()
+        if start, ClusterAddresses(location.configuration.cluster).own().isEmpty {
+            throw CommandFailure(
+                .unavailable, "this machine has no network address; connect it, or set cluster.advertise")
+        }
+        let own = isNew ? nil : try ClusterMembership.read(location.folder.membership)
+        if let tokenFile, ProcessUser.asRoot({ access(tokenFile, F_OK) == 0 }) {
+            let text = ProcessUser.asRoot { try? TextFile(tokenFile, limit: 1 << 20).text }
+            let root = text.flatMap { try? ClusterToken(parsing: $0).root }
+            guard text?.isEmpty == true || root != nil && root == own?.root else {
+                throw CommandFailure(
+                    .cannotCreate,
+                    "\(tokenFile) exists, and has no token that this node's cluster created; to join with that token, "
+                        + "just start the node, and to replace it, delete the file")
+            }
+        }
+        guard let own = own?.certificate else { return }
+        // This fails with the remedy if the root key is elsewhere, or has been rotated.
+        _ = try location.admission.invite(seeds: [], zone: own.zone, roles: [], valid: 1)
+        if let given = zone.given, given != own.zone.text {
+            throw CommandFailure(
+                .usage,
+                "--zone: this node is already in the zone \(own.zone); for a token of another zone, use `edgenode cluster invite --zone`"
+            )
+        }
+        guard own.roles.isSuperset(of: try ClusterCommandContext.roles(role)) else {
+            throw CommandFailure(
+                .usage, "--role: this node is already a member; use `edgenode cluster grant`")
+        }
+    }
+
+    /// Applies `--share-private` to the members of an existing zone. Returns whether one has changed.
+    private func changeSharing(_ location: ClusterCommandContext) async throws -> Bool {
+        guard let isShared = sharing.sharePrivate else { return false }
+        var membership = try ClusterMembership.read(location.folder.membership)
+        let own = membership.certificate
+        guard DataDirectory(location.configuration.node.dataDirectory).isInUse else {
+            if own.roles.contains(.private) == isShared { return false }
+            // A computer that only creates token files has never run a node, and so knows no members.
+            if access(location.folder.state, F_OK) != 0 {
+                membership.certificate = try location.admission.renew(
+                    own, roles: own.roles.symmetricDifference(.private))
+                try membership.write(to: location.folder.membership)
+                say("the change applies only to nodes that join with the new token")
+                return true
+            }
+            throw CommandFailure(
+                .unavailable,
+                "changing what the members share needs a running node; start it and repeat this command")
+        }
+        let renewal = try await CertificateRenewal(location)
+        let nodes = [renewal.report.node] + renewal.report.neighbors.map(\.node)
+        let changed = try await renewal.change(nodes) { roles in
+            // A member that was denied trust gets nothing new, and a head office node needs the role for its replicas.
+            if isShared { return roles.contains(.untrustedInZone) ? roles : roles.union(.private) }
+            return roles.contains(.rollout) ? roles : roles.subtracting(.private)
+        }
+        guard !changed.isEmpty else { return false }
+        say("\(isShared ? "granted" : "withdrew") access to private content: \(abridged(changed, to: 20))")
+        say(
+            "a node that joins with an earlier token gets the earlier choice; repeat this command after it has joined"
+        )
+        return true
+    }
+
+    /// This node, and the neighbors through which a new node finds the cluster while this one is off.
+    private func seeds(_ location: ClusterCommandContext, _ report: ClusterSummary?) -> [ClusterSeed] {
+        let own = ClusterAddresses(location.configuration.cluster).own().prefix(1).map {
+            ClusterSeed(address: "\($0)", node: location.admission.key.id)
+        }
+        let others = (report?.neighbors ?? []).filter { $0.state == "alive" }.compactMap { peer in
+            (try? NodeID(parsing: peer.node)).map { ClusterSeed(address: peer.address, node: $0) }
+        }
+        return Array((own + others).prefix(Self.seedLimit))
+    }
+
+    /// The file belongs to the node's user, although only root may be able to write to its directory.
+    private func write(_ token: ClusterToken, to path: String) throws(CommandFailure) {
+        let (user, group) = (geteuid(), getegid())
+        try ProcessUser.asRoot { () throws(CommandFailure) in
+            try PrivateFile.write(Array((token.text + "\n").utf8), to: path)
+            _ = lchown(path, user, group)
+        }
+        say("wrote the token to \(path)")
+    }
+
+    private func instructions(for token: ClusterToken, command: String?, _ location: ClusterCommandContext)
+        -> [String]
+    {
+        let invitation = token.invitation
+        let isTrusted = invitation.roles.contains(.trustedInZone)
+        let grants = [
+            "join the zone \(invitation.zone)", "fetch from its nodes",
+            isTrusted ? "tell them what tags and versions mean during an outage" : nil,
+            invitation.roles.contains(.private) ? "read all of their private content" : nil,
+        ].compactMap(\.self)
+        var lines = [""]
+        if let command {
+            lines += ["On each other machine, install edgenode and run:", "  " + command]
+        } else {
+            lines.append(
+                "Copy the file to each machine, for the node's user with mode 600. In their cluster.toml, set "
+                    + "cluster.join_token_file and cluster.seeds, as at the top of cluster.example.toml.")
+        }
+        lines += [
+            "Keep the token secret: until \(invitation.deadline.ISO8601Format()), it lets any machine "
+                + "\(grants.dropLast().joined(separator: ", ")), and \(grants.last ?? "").",
+            "For another token, repeat this command here. To revoke this one and its nodes: sudo edgenode cluster revoke \(invitation.serial)",
+            "The nodes must reach each other on UDP and TCP port \(location.configuration.cluster.listen.port).",
+        ]
+        if !isTrusted {
+            lines.append("The members do not trust each other yet; run: sudo edgenode cluster trust")
+        }
+        return lines
+    }
+
+    /// With `--json`, standard output has nothing else.
+    private func say(_ line: String) {
+        if json { Terminal.printError(line) } else { Terminal.show(line) }
+    }
+}

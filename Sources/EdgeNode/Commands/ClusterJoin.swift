@@ -1,0 +1,111 @@
+import Gossip
+import NodeCluster
+import NodeConfig
+import Support
+
+/// `edgenode join` with a cluster token.
+struct ClusterJoin {
+    /// The output of `--json`. The optional fields need `--start`.
+    private struct Output: Encodable {
+        var changed: Bool
+        let cluster: String
+        var zone: String?
+        var running: Bool?
+        /// Whether the node has reached another member.
+        var met: Bool?
+        var sharesPrivate: Bool?
+        var clientCommand: String?
+        var goCommand: String?
+    }
+
+    private static let meetingTimeout = Duration.seconds(15)
+
+    let command: JoinCommand
+    let token: ClusterToken
+
+    func run() async throws {
+        let start = command.start ? try ClusterStart(command.options, seeds: command.seed) : nil
+        let location = try ClusterCommandContext(command.options)
+        let saved = try? ClusterMembership.read(location.folder.membership)
+        let isMember = (command.ifMissing || command.start) && saved?.root == token.root
+        let invitation = (isMember ? saved?.certificate.invitation : nil) ?? token.invitation
+        if command.start { try confirmSharing(invitation.roles.contains(.private), asks: saved == nil) }
+        if !isMember { try location.admission.join(token) }
+        var output = Output(changed: !isMember, cluster: "\(ClusterID(root: token.root))")
+        let joined = "joined the cluster \(output.cluster), zone \(invitation.zone)"
+        let stays = "this node is already in the cluster \(output.cluster)"
+        guard let start else {
+            if command.json { return try FleetText.show(json: output) }
+            return Terminal.show(
+                isMember ? "\(stays); nothing changed" : "\(joined)\nnext: start or restart the node")
+        }
+
+        say(isMember ? stays : joined)
+        var outcome = try await start.run(say: say)
+        if outcome.report != nil { outcome.report = try await meet(outcome.configuration) }
+        let seeds = token.seeds.map(\.address) + outcome.configuration.cluster.seeds.map(\.description)
+        let hasMet = outcome.report?.peers.contains { $0.state == "alive" } == true
+        let clients = ZoneClients(outcome, seeds: seeds)
+        let isShared = outcome.report?.roles.contains("private") ?? invitation.roles.contains(.private)
+        say(
+            PrivateSharing.summary(
+                isShared: isShared,
+                remedy: "run on the first machine: sudo edgenode cluster init --start --share-private"))
+        guard command.json else { return clients.lines.forEach(Terminal.show) }
+        output.changed = output.changed || outcome.changed
+        output.zone = invitation.zone.text
+        (output.running, output.met, output.sharesPrivate) = (outcome.report != nil, hasMet, isShared)
+        (output.clientCommand, output.goCommand) = (clients.command, clients.goCommand)
+        try FleetText.show(json: output)
+    }
+
+    /// The root key has signed the choice into the token, so this node can only accept it or stay out.
+    private func confirmSharing(_ isShared: Bool, asks: Bool) throws(CommandFailure) {
+        var isWanted = command.sharing.sharePrivate ?? isShared
+        if isShared, asks {
+            isWanted = try command.sharing.choice(
+                asking: "The members of this cluster share private images and modules. Join it?",
+                default: true,
+                json: command.json)
+        }
+        guard isWanted != isShared else { return }
+        throw CommandFailure(
+            .usage,
+            "nothing was changed, because the cluster \(isShared ? "shares" : "does not share") private content; on the "
+                + "first machine, run `sudo edgenode cluster init --start --\(isWanted ? "" : "no-")share-private`, "
+                + "and use the token that it prints")
+    }
+
+    /// Waits for the first contact, and reports its result.
+    private func meet(_ configuration: NodeConfiguration) async throws -> ClusterSummary {
+        var report = try await PeersCommand.report(of: configuration)
+        var alive: [String] {
+            report.peers.filter { $0.state == "alive" }.map { $0.name ?? $0.address }.sorted()
+        }
+        _ = try await PeriodicTask.poll(every: .milliseconds(200), within: Self.meetingTimeout) {
+            report = try await PeersCommand.report(of: configuration)
+            return !alive.isEmpty || report.refusedBy?.isEmpty == false
+        }
+        if !alive.isEmpty {
+            // The first member that responds introduces the others.
+            try await Task.sleep(for: .seconds(1))
+            report = try await PeersCommand.report(of: configuration)
+            say("met \(pluralize(alive.count, "member")): \(abridged(alive, to: 8))")
+        } else if let refusal = report.refusedBy?.first {
+            throw CommandFailure(
+                .noPermission,
+                "\(refusal.address): \(refusal.reason)\n\(configuration.mode.cluster.admissionRemedy)")
+        } else {
+            Terminal.printError(
+                "warning: this node has not met another member yet, and keeps trying. Check that one is running, and that "
+                    + "UDP and TCP port \(configuration.cluster.listen.port) are open; or repeat this command with --seed ADDRESS"
+            )
+        }
+        return report
+    }
+
+    /// With `--json`, standard output has nothing else.
+    private func say(_ line: String) {
+        if command.json { Terminal.printError(line) } else { Terminal.show(line) }
+    }
+}
