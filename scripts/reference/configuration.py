@@ -103,8 +103,8 @@ def page(example: str, settings: list[dict[str, Any]]) -> list[str]:
             "copy, and [the manual](../install.md#configuration-files) explains drop-in files and reloading. "
             '"Distributed" says whether a head office can [set the key for its sites](../sites.md#which-keys-apply).'
         ),
-        # The first paragraph is about the example file itself.
-        prose(re.sub(r"(?m)^# ?", "", preamble).split("\n\n", 1)[1]),
+        # The first four paragraphs are about the example file itself.
+        prose(re.sub(r"(?m)^# ?", "", preamble).split("\n\n", 4)[4]),
         "Tables: " + ", ".join(f"[{name}](#{name.replace('.', '')})" for name in sections) + ".",
     ]
     for section in sections.values():
