@@ -71,7 +71,10 @@ enum ExplanationText {
         }
         add("refused", account.denial)
         list("upstreams", account.sources.map { "\($0.name): \($0.state)" })
-        add("cached on", account.holders.isEmpty ? nil : account.holders.joined(separator: ", "))
+        let own = account.complete && account.digest != nil ? account.node : nil
+        let nodes = account.holders + (own.map { [$0] } ?? [])
+        add("cached on", nodes.isEmpty ? nil : nodes.joined(separator: ", "))
+        add("partly on", account.partialHolders?.joined(separator: ", "))
         list(
             "not served",
             account.failures.prefix(5).map { failure in

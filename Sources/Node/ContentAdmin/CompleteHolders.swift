@@ -16,12 +16,17 @@ struct CompleteHolders {
     /// The most manifests to examine besides the first.
     private static let entryLimit = 64
 
-    package func holders(of reference: ManifestReference) async -> [NodeID] {
-        let named = await cluster.holders(of: .reference(repository.referenceName(of: reference)))
-        guard !named.isEmpty else { return [] }
+    /// - Returns: those peers, and the peers that have the name without all of that image.
+    func holders(of reference: ManifestReference) async -> (complete: [NodeID], partial: [NodeID]) {
+        let named =
+            switch reference {
+            case .digest(let digest): await cluster.holders(of: .blob(digest))
+            case .tag: await cluster.holders(of: .reference(repository.referenceName(of: reference)))
+            }
+        guard !named.isEmpty else { return ([], []) }
         var complete: Set<NodeID> = []
         for digest in await digests(of: reference) { complete.formUnion(await holders(of: digest)) }
-        return named.filter(complete.contains)
+        return (named.filter(complete.contains), named.filter { !complete.contains($0) })
     }
 
     /// A tag means what it means on this node, or else on the peers.

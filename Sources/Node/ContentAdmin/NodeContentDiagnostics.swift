@@ -42,7 +42,13 @@ package struct NodeContentDiagnostics: ContentDiagnostics {
 
     package func complete(_ account: inout ContentExplanation, _ subject: ContentTarget) async {
         account.failures = failures.last(of: Set(account.askedNames))
-        account.holders = await holders(of: subject)
+        let nodes = await nodes(with: subject)
+        account.holders = labels(of: nodes.complete)
+        if !nodes.partial.isEmpty { account.partialHolders = labels(of: nodes.partial) }
+        account.node = cluster.map { cluster in
+            let own = cluster.gossip.credentials
+            return "\(cluster.gossip.certifiedRecord.record.name ?? "\(own.id)") (\(own.zone.text))"
+        }
         switch subject {
         case .repository(let repository):
             await complete(&account, repository, .image(repository, tag: nil, digest: nil))
@@ -122,19 +128,29 @@ package struct NodeContentDiagnostics: ContentDiagnostics {
     }
 
     package func holders(of subject: ContentTarget) async -> [String] {
-        guard let cluster else { return [] }
-        var nodes: [NodeID] = []
+        labels(of: await nodes(with: subject).complete)
+    }
+
+    private func nodes(with subject: ContentTarget) async -> (complete: [NodeID], partial: [NodeID]) {
+        guard let cluster else { return ([], []) }
         switch subject {
-        case .repository, .module: break
+        case .repository, .module: return ([], [])
         case .manifest(let repository, let reference):
-            nodes = await CompleteHolders(cluster: cluster, coordinator: coordinator, repository: repository)
+            return await CompleteHolders(cluster: cluster, coordinator: coordinator, repository: repository)
                 .holders(of: reference)
         case .version(let module):
-            if let file = try? ModuleFile(module, .zip) {
-                nodes = await cluster.holders(of: .reference(file.name))
+            guard let zip = try? ModuleFile(module, .zip), let mod = try? ModuleFile(module, .mod) else {
+                return ([], [])
             }
+            let complete = await cluster.holders(of: .reference(zip.name))
+            return (
+                complete, await cluster.holders(of: .reference(mod.name)).filter { !complete.contains($0) }
+            )
         }
-        let members = cluster.gossip.members
+    }
+
+    private func labels(of nodes: [NodeID]) -> [String] {
+        let members = cluster?.gossip.members ?? []
         return nodes.map { node in
             guard let member = members.first(where: { $0.node == node }) else { return "\(node)" }
             return "\(member.name ?? "\(node)") (\(member.zone.text))"

@@ -52,6 +52,10 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
     package var sources: [Source] = []
     /// The peers that have the content.
     package var holders: [String] = []
+    /// The peers that have only a part of the content, or another version of a tag. Nil if there are none.
+    package var partialHolders: [String]?
+    /// This node's name and zone, if it is a member of a cluster.
+    package var node: String?
     /// When the name was deleted, if it was hosted.
     package var deleted: Date?
     package var failures: [ServingFailures.Failure] = []
@@ -66,7 +70,8 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
         case name, complete
         case cached = "held"
         case digest, bytes, platforms, origin, fetched, checked, proof, pins, holds, audience
-        case denial, sources, holders, failures, deleted
+        case denial, sources, holders, node, failures, deleted
+        case partialHolders = "partial_holders"
         case `private`
         case heldCount = "held_count"
         case partialPlatforms = "partial_platforms"
