@@ -135,7 +135,10 @@ let cache: [Target] = [
     library("CopyPlacement", [], optimized),
     library(
         "ZoneCopies",
-        ["Support", "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "CopyPlacement", "Logging"],
+        [
+            "Support", "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "CopyPlacement", "StatusReport",
+            "Logging",
+        ],
         compact),
     library("Holds", [], compact),
     library(
@@ -427,6 +430,7 @@ let testSupport: [Target] = [
 
 let testSuites: [Target] = [
     tests("SupportTests", ["Support", "ServerTesting", "NodeTestSupport", "Logging"]),
+    tests("ZoneCopiesTests", ["Support", "CopyPlacement", "StatusReport", "ZoneCopies"]),
     tests("BandwidthTests", ["Support", "Bandwidth"]),
     tests("DeflateTests", ["Support", "Deflate", "StoreTestSupport"], optimized),
     tests(

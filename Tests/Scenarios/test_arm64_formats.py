@@ -78,6 +78,7 @@ SCENARIOS = {
     "site-receipt": ["test_receipts.Released"],
     "site-reports": ["test_site_reports.ConfiguredByHand.test_a_stored_table_keeps_its_clones"],
     "site-scopes": ["test_site_scope.HeadOffice.test_the_fixture_keeps_its_scopes_after_a_change_by_release_0_4_0"],
+    "store-profiles": ["test_survival.Figure.test_the_stored_history_makes_a_node_the_place_for_copies"],
     "tls-grants": ["test_tls_grants.Grants.test_the_released_format_opens"],
     "vulnerabilities": ["test_vulnerabilities.Released"],
     "whole-layers": ["test_full_disks.Reasons.test_the_released_formats_open"],

@@ -15,7 +15,8 @@ struct PublicStatusTests {
         "name", "version", "notReadyBecause", "aloneBecause", "store.notKeptBecause", "upstreams.name",
         "upstreams.url", "registries.name", "peers.node", "peers.zone", "peers.state", "peers.address",
         "peers.software", "peers.name", "warming.name", "certificates.name", "site.name", "checks.name",
-        "checks.summary", "site.rollouts.key.wholeLayers.reason",
+        "checks.summary", "site.rollouts.key.wholeLayers.reason", "survival.atRisk.reason",
+        "survival.unknown.node", "survival.unknown.reason",
     ]
 
     private func get(_ path: String, _ status: NodeStatus) async -> String {

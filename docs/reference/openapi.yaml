@@ -2088,6 +2088,7 @@ components:
           type: array
           items: {$ref: "#/components/schemas/PeerStatus"}
           description: The peers, nearest first. Absent if the node is not in a cluster.
+        survival: {$ref: "#/components/schemas/Survival", description: Absent if the node is not in a cluster.}
         warming:
           type: array
           items: {$ref: "#/components/schemas/Prefetch"}
@@ -2501,6 +2502,7 @@ components:
           description: A description of the last bad data that the peer sent. Absent if it never sent any.
         expiresInDays: {type: integer, description: Days until its certificate expires.}
         silence: {type: number, description: Seconds since its last datagram over UDP.}
+        remoteBecause: {type: string, description: "The measurement that shows that a member of this zone is not on the LAN, if there is one."}
         gossipOverTCP: {type: boolean, description: Present if gossip with the peer uses TCP because UDP is blocked.}
         keyPlaces:
           type: array
@@ -2627,6 +2629,11 @@ components:
           items: {$ref: "#/components/schemas/ContentSource"}
           description: The upstreams from which the content is fetched.
         holders: {type: array, items: {type: string}, description: The peers that have the content.}
+        partial_holders:
+          type: array
+          items: {type: string}
+          description: The peers that have only a part of the content, or another version of a tag. Absent if there are none.
+        node: {type: string, description: "This node's name and zone, if it is in a cluster."}
         deleted: {type: string, format: date-time, description: "When the name was deleted, if it was hosted."}
         failures: {type: array, items: {$ref: "#/components/schemas/FailedRequest"}, description: Recent requests that failed.}
 
@@ -2761,6 +2768,44 @@ components:
           type: array
           items: {type: string}
           description: The changed sections and keys that take effect only after a restart.
+
+    Survival:
+      type: object
+      description: How much of the site's content survives an outage together with the loss of any one node.
+      required: [nodes, at_risk, unknown]
+      properties:
+        nodes: {type: integer, description: "The live nodes of the zone on this LAN, including this one."}
+        total: {$ref: "#/components/schemas/ContentAmount", description: The content of the counted nodes. Absent if no node is counted.}
+        surviving: {$ref: "#/components/schemas/ContentAmount", description: The part of `total` that survives.}
+        at_risk: {type: array, items: {$ref: "#/components/schemas/ContentAtRisk"}, description: "The rest of `total`, by reason."}
+        unknown: {type: array, items: {$ref: "#/components/schemas/UncountedNode"}, description: The nodes whose content is not counted.}
+
+    ContentAmount:
+      type: object
+      description: An amount of distinct content.
+      required: [bytes, names]
+      properties:
+        bytes: {type: integer, description: The size before deduplication.}
+        names: {type: integer, description: "The number of tags, manifests, layers, module files, lists and checksum records."}
+
+    ContentAtRisk:
+      type: object
+      description: Content that does not survive, for one reason.
+      required: [reason, bytes, names]
+      properties:
+        reason:
+          type: string
+          description: "`copying`, `no_room`, `no_local_member`, `not_trusted`, `private`, `copying_off`, `older_release`, `hosted` or `prefetched`."
+        bytes: {type: integer, description: The size before deduplication.}
+        names: {type: integer, description: The number of names.}
+
+    UncountedNode:
+      type: object
+      description: A node whose content is missing from the survival figure.
+      required: [node, reason]
+      properties:
+        node: {type: string, description: The node's display name.}
+        reason: {type: string, description: Why it is not counted.}
 
     Connectivity:
       type: object

@@ -107,6 +107,7 @@ enum StatusTable {
                 ))
         }
         if let hosted = node.hosted { rows.append(("hosted", hosted.summary)) }
+        if let survival = node.survival { rows.append(("copies", survival.summary(size: ByteSize.rounded))) }
         return rows
     }
 

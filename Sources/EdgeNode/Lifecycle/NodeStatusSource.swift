@@ -128,7 +128,12 @@ final class NodeStatusSource: StatusSource {
 
     func alarmsSeen(until time: String) { output.alarmsSeen(until: time) }
 
-    func status() async -> NodeStatus { await status(with: await health.report()) }
+    func status() async -> NodeStatus {
+        async let survival = cluster?.survival()
+        var status = await status(with: await health.report())
+        status.survival = await survival
+        return status
+    }
 
     func readiness() async -> NodeStatus { await status(with: HostedHealthMonitor.Report()) }
 

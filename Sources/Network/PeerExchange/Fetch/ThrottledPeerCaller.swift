@@ -83,6 +83,8 @@ package struct ThrottledPeerCaller: PeerCaller {
     {
         // Responses from a parent are counted as upstream traffic.
         if case .tunnel = request { return reply }
+        // A measurement of the link is not content.
+        if case .service(.storeProfile, _) = request { return reply }
         if case .ok(let bytes) = reply { bandwidth.received.add(trafficSource, bytes.count) }
         return reply
     }

@@ -13,6 +13,7 @@ import PeerExchange
 import PullThrough
 import Routing
 import Support
+import ZoneCopies
 
 /// This node's cluster services: gossip, connections to peers, and the server for peers. It starts in two
 /// steps, `bind` and `serve`, because the content that it serves comes from components that depend on it.
@@ -28,6 +29,8 @@ package final class ClusterRuntime: Sendable {
     let hasSeeds: Bool
     /// Empty outside Kubernetes.
     let pods: Watched<PodAddresses>
+    /// The source of the status, and of the reports on remote members. Nil until `report(from:)`.
+    let survey = Watched<SurvivalSurvey?>(nil)
     private let connections: PeerConnections
     private let pieceLists: PieceListStore
     private let identity: SessionIdentity
@@ -299,6 +302,9 @@ package final class ClusterRuntime: Sendable {
         }
     }
 
+    /// Adds the survival figure to the status, and the zone's remote members to the connectivity reports.
+    package func report(from source: SurvivalSurvey) { survey.update { $0 = source } }
+
     /// Applies a changed static member list, and contacts the new addresses.
     package func setStaticMembers(of configuration: NodeConfiguration) {
         guard let list = configuration.mode.cluster.list else { return }
@@ -364,6 +370,7 @@ package final class ClusterRuntime: Sendable {
         await gossip.stop()
         await running.end()
         network.services.removeAll()
+        survey.update { $0 = nil }
         await connections.stop()
     }
 

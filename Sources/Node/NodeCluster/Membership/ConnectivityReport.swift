@@ -1,6 +1,8 @@
 import FoundationEssentials
 import Gossip
 import PeerExchange
+import Support
+import ZoneCopies
 
 /// The result of probing connectivity to and from one peer, for `edgenode doctor`.
 package struct ConnectivityReport: Codable, Sendable {
@@ -15,6 +17,8 @@ package struct ConnectivityReport: Codable, Sendable {
     package var backFailure: String?
     /// The number of seconds by which the peer's clock is ahead of this node's.
     package var clockAhead: Double?
+    /// The measurement that shows that a member of this zone is not on the LAN. Nil for all other peers.
+    package var remoteBecause: String?
     /// True if gossip with the peer goes over TCP because UDP is blocked; otherwise nil.
     package var gossipOverTCP: Bool?
 
@@ -65,6 +69,8 @@ extension ClusterRuntime {
         if gossip.members.contains(where: { $0.node == view.node && $0.isTunneled }) {
             line.gossipOverTCP = true
         }
+        let neighbor = survey.value?.view.neighbors.first { $0.member.node == view.node }
+        if case .remote(let reason)? = neighbor?.locality { line.remoteBecause = reason }
         return line
     }
 }

@@ -3,6 +3,7 @@ import Gossip
 import PeerExchange
 import StatusReport
 import Support
+import ZoneCopies
 
 /// One peer as the running node sees it, for `edgenode peers`.
 package struct PeerSummary: Codable, Sendable {
@@ -161,6 +162,8 @@ extension ClusterRuntime: ClusterAdministration {
                 lastBadData: counts.lastBadData, software: view.software, name: view.name)
         }
     }
+
+    package func survival() async -> NodeStatus.Survival? { await survey.value?.figure() }
 
     /// The gossip counters for the metrics.
     package var gossipCounts: GossipMetricsFamily.Counts {

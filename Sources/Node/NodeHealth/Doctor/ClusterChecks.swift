@@ -218,7 +218,17 @@ package struct ClusterChecks {
                     "members", "no peer is reachable (\(connectivityProbes.count) tried)",
                     "check this machine's network and firewall first"))
         }
-        return findings + clocks(connectivityProbes)
+        return findings + connectivityProbes.compactMap(remoteMember) + clocks(connectivityProbes)
+    }
+
+    private static func remoteMember(_ probe: ConnectivityReport) -> Finding? {
+        guard let reason = probe.remoteBecause else { return nil }
+        return .warning(
+            "zone",
+            "\(probe.name ?? "a member") (\(probe.address)) is not on this LAN, and gets no copies: \(reason)",
+            "if it is at another site, join it again with a token from edgenode cluster invite --zone SITE; "
+                + "otherwise connect it to this subnet, or use a named zone and a link of 200 Mbit/s and at most 5 ms"
+        )
     }
 
     private static func ways(_ trial: ConnectivityReport) -> [Finding] {

@@ -26,6 +26,8 @@ extension NodeStatus {
         }
         view.hosted = hosted?.publicView
         view.peers = peers?.map(\.publicView)
+        // This consists of numbers, node names and fixed messages.
+        view.survival = survival
         view.warming = warming?.map(\.publicView)
         view.site = site.map { site in
             Site(

@@ -34,6 +34,9 @@ extension Metrics {
 
         metrics.peers.set { [.init(node: "*", zone: "*", state: "alive", address: "", name: "*")] }
         metrics.gossip.set { .init(gossip: GossipCounters(), refusedHandshakes: 0, droppedFirstMessages: 0) }
+        var survival = NodeStatus.Survival(nodes: 1)
+        (survival.total, survival.surviving) = (.init(), .init())
+        metrics.survival.update(survival)
         return metrics
     }
 

@@ -39,6 +39,7 @@ public final class Metrics: MetricGroup {
 
     public let peers = PeerMetricsFamily()
     public let gossip = GossipMetricsFamily()
+    public let survival = SurvivalMetricsFamily()
 
     // Store
     public let storeBytes = Gauge("edgenode_store_bytes", "Disk space used by the store, in bytes.")

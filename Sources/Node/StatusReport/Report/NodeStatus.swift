@@ -29,6 +29,8 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     public var inFlight: [InFlight]
     /// The peers, nearest first, or nil if the node is not in a cluster.
     public var peers: [Peer]?
+    /// Nil if the node is not in a cluster.
+    package var survival: Survival?
     /// The lists that are prefetched on a schedule, or nil if there are none.
     public var warming: [Warming]?
     /// The rollouts that target this node's site, or nil if there are none.

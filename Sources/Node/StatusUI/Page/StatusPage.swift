@@ -50,6 +50,7 @@ struct StatusPage {
             \(SitePage.failedPulls(node.site?.failedPulls ?? []))\
             \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
             \(Markup.section("Services", checks))\
+            \(Markup.section("Copies", survival))\
             \(Markup.section("Nodes", peers))\
             <div class="cards">\(traffic)\(store)</div>
             \(Markup.section("Hosted content", hosted))\
@@ -84,6 +85,14 @@ struct StatusPage {
 
     private var checks: String {
         (report.node.checks ?? []).map { "<p>\(Markup.escaped("\($0.name): \($0.summary)"))</p>" }.joined()
+    }
+
+    private var survival: String {
+        guard let survival = report.node.survival else { return "" }
+        let summary = survival.summary(size: Markup.bytes)
+        let rows = survival.atRisk.map { [$0.words, Markup.bytes($0.bytes), String($0.names)] }
+        return "<p>\(Markup.escaped(summary.prefix(1).uppercased() + summary.dropFirst())).</p>"
+            + (rows.isEmpty ? "" : Markup.table(["at risk", "bytes", "names"], rows))
     }
 
     private var alarms: String {

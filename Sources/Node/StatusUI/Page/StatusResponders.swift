@@ -159,6 +159,7 @@ extension Metrics {
         alone.set(status.aloneBecause == nil ? 0 : 1)
         warming.update(status.warming ?? [])
         hosted.update(status.hosted)
+        survival.update(status.survival)
         evictions.advance(to: status.store.evictedObjects)
         evictedBytes.advance(to: Int(clamping: status.store.evictedBytes))
         for upstream in status.upstreams { upstreams[upstream.name].healthy.set(upstream.isHealthy ? 1 : 0) }
