@@ -25,10 +25,7 @@ extension StoreContents {
         guard report.pins.isEmpty else { return report }
         try await knowledge.refresh(module.path)
         report.freedBytes = try await plan.apply(to: store)
-        let sums = PinnedSums(store: store, clock: .system)
-        for file in try [ModuleFile(module, .mod), ModuleFile(module, .zip)] {
-            guard let sum = try await sums.sum(of: file.name) else { continue }
-            _ = try await store.removeReference(try PinnedSums.name(of: file.name))
+        for (file, sum) in try await PinnedSums(store: store, clock: .system).forget(module) {
             audit.record(
                 AuditEvent(
                     .remove, file.name.text, client: client,

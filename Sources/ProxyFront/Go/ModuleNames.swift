@@ -21,13 +21,13 @@ struct ModuleNames: NameSharing {
         return (try? ModuleVersion(file[..<dot])) == nil ? .mutable : .immutable
     }
 
-    /// Synthesizes a version list from the cached, verified zips.
+    /// Synthesizes a version list from the cached zips that match a checksum database or a pin.
     func synthesizer(of name: ReferenceName) -> Synthesis? {
         let end = "list"
         guard name.text.hasSuffix("@" + end) else { return nil }
         return { store, includesPrivate in
             let zips = try await store.references(prefix: String(name.text.dropLast(end.count))).filter {
-                $0.verified == .verified && (includesPrivate || $0.access == .public)
+                $0.verified != .unverified && (includesPrivate || $0.access == .public)
                     && ModuleFile($0.name)?.kind == .zip
             }
             let versions = zips.compactMap { ModuleFile($0.name)?.module.version }

@@ -2,6 +2,7 @@ import ChunkStore
 import DequeModule
 import GoModule
 import GoProxyCore
+import PeerExchange
 import PullThrough
 import Support
 import Synchronization
@@ -178,7 +179,9 @@ final class ModuleReadAhead: Sendable {
         guard sources.outage(for: resource.module) == nil, !upstreams.contains(where: sources.pool.isSilent),
             (try? await sources.coordinator.store.peekReference(resource.name)) == nil
         else { return false }
-        guard let peers = sources.coordinator.peers, await sources.isVerifiable(resource) else { return true }
-        return await peers.cached([resource.name], isVerifiable: true).isEmpty
+        guard let peers = sources.coordinator.peers, let ask = await sources.peerRequest(for: resource) else {
+            return true
+        }
+        return await peers.cached([resource.name], isVerifiable: ask.supplier == .anyMember).isEmpty
     }
 }

@@ -2,6 +2,7 @@ import ChunkStore
 import GoModule
 import GoProxyCore
 import Logging
+import PeerExchange
 import PullThrough
 import Support
 import Upstream
@@ -77,11 +78,21 @@ package struct ModuleSources: Sendable {
         access == .private || upstreams.loginOrigins.contains(origin.text)
     }
 
-    /// Returns whether data from any source can be verified: a checksum database covers the module, or this
-    /// node's own upstream has served the file before. Data from a peer never creates the first pin.
-    func isVerifiable(_ resource: GoResource) async -> Bool {
-        if check.hasDatabase(resource.module) { return true }
-        guard resource.identity != nil else { return false }
-        return await check.pins.holds(resource.name)
+    /// Returns how to request an immutable file from peers, or nil if no peer's copy would be accepted.
+    ///
+    /// Any peer may supply a file that a checksum database or a pin can verify. Otherwise only a trusted neighbor
+    /// may, and this node pins the checksum of that copy.
+    func peerRequest(for resource: GoResource) async -> ContentRequest? {
+        guard let peers = coordinator.peers, resource.isImmutable else { return nil }
+        let subject = ContentRequest.Subject.reference(resource.name)
+        if check.hasDatabase(resource.module) { return ContentRequest(subject) }
+        if resource.identity != nil, await check.pins.holds(resource.name) { return ContentRequest(subject) }
+        let isPrivate = check.isPrivate(resource.module)
+        // The log of hosted content decides which versions of a hosted module exist.
+        guard peers.hasTrustedNeighbor, peers.mayHavePrivate || !isPrivate,
+            !upstreams.isHosted(resource.module), let file = ModuleFile(resource.name),
+            await check.pins.forgottenSums(of: file.module).isEmpty
+        else { return nil }
+        return ContentRequest(subject, from: .trustedNeighbor(isPrivate: isPrivate))
     }
 }

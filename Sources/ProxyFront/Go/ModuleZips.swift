@@ -25,17 +25,16 @@ struct ModuleZips: Sendable {
         do throws(FetchFailure) {
             try misses.check(resource.name, as: .node)
             guard var request = request(resource) else { throw .notCached }
-            if coordinator.peers != nil, await sources.isVerifiable(resource) {
-                request.peers = PeerFetchRequest(
-                    ask: ContentRequest(.reference(resource.name)), admitsPrivate: true,
-                    loginOrigins: sources.upstreams.loginOrigins)
+            let ask = await sources.peerRequest(for: resource)
+            request.peers = ask.map {
+                PeerFetchRequest(ask: $0, admitsPrivate: true, loginOrigins: sources.upstreams.loginOrigins)
             }
             let opened = await coordinator.open(request, firstByte: firstByte)
             guard case .failure(let failure) = opened else { return opened }
             await note(failure, of: resource)
             guard ModuleSources.verdict(of: failure) == .none else { return opened }
             var suspected: [String] = []
-            if request.peers == nil, let peers = coordinator.peers {
+            if ask?.supplier != .anyMember, let peers = coordinator.peers {
                 switch await peers.resolveName(request.name) {
                 case .believed(let statement):
                     return await coordinator.open(stated(request, resource, statement))

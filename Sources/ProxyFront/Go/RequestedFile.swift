@@ -100,8 +100,8 @@ struct RequestedFile: NamedResource {
 
     /// Fetches an immutable file from the nearest peer and verifies it like a file from the upstream.
     private func fromPeers(_ lookup: SumCheck.Pending?) async -> NamedContent? {
-        guard let peers = coordinator.peers, resource.isImmutable, await sources.isVerifiable(resource),
-            let file = await peers.whole(ContentRequest(.reference(name)), limit: Int(resource.limit))
+        guard let peers = coordinator.peers, let ask = await sources.peerRequest(for: resource),
+            let file = await peers.whole(ask, limit: Int(resource.limit))
         else { return nil }
         if let rejectionReason = ModuleFileValidator.rejectionReason(to: file.bytes, as: resource) {
             await peers.sentBadData(file.peer, what: "\(name): \(rejectionReason)")

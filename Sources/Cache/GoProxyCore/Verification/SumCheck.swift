@@ -104,6 +104,19 @@ package struct SumCheck: Sendable {
         }
     }
 
+    /// Pins the checksum of a file that a trusted neighbor offers as a copy.
+    /// - Returns: false if the copy must be refused: its version's checksums were forgotten on this node, the
+    ///   pin could not be stored, or the checksum differs from this node's pin, which raises the alarm.
+    package func adopt(_ sum: ModuleHash, of file: ModuleFile, from origin: Origin) async -> Bool {
+        if await !pins.holds(file.name),
+            await pins.forgottenSums(of: file.module).contains(sum.description)
+        {
+            return false
+        }
+        let verdict = try? await judge(nil, file.resource, file.module, found: sum, origin: origin)
+        return verdict == .pinnedAtFirstSight
+    }
+
     private func unverified(
         _ resource: GoResource, _ reason: String, level: Logger.Level = .warning
     ) -> Verification {

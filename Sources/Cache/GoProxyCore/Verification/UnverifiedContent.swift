@@ -80,7 +80,7 @@ public final class UnverifiedContent: Sendable {
                 case .sums: record = answer
                 }
             } else if reference.isFromPeers, await !check.pins.holds(name) {
-                // Content from peers never creates the first pin.
+                // Content that only statements vouch for never creates the first pin.
                 return forget(name)
             }
             let verdict = try await check.judge(

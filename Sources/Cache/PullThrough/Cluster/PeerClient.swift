@@ -35,6 +35,9 @@ package protocol PeerClient: Sendable {
     /// Whether peers serve private content to this node.
     var mayHavePrivate: Bool { get }
 
+    /// Whether this node's zone has a reachable member that it trusts.
+    var hasTrustedNeighbor: Bool { get }
+
     /// Returns each peer's individual statement about a name.
     func statements(of name: ReferenceName) async -> [PeerStatement]
 
@@ -74,6 +77,7 @@ extension PeerClient {
         .unsupported
     }
     package var mayHavePrivate: Bool { true }
+    package var hasTrustedNeighbor: Bool { false }
     package var begunPieces: PartialPieceStore? { nil }
     package func statements(of name: ReferenceName) async -> [PeerStatement] { [] }
     package func whole(_ request: ContentRequest, limit: Int, at peer: PeerName) async -> PeerFile? { nil }

@@ -60,6 +60,10 @@ package final class NetworkPeerClient: PeerClient {
 
     package var mayHavePrivate: Bool { network.gossip.roles.contains(.private) }
 
+    package var hasTrustedNeighbor: Bool {
+        network.trustedNeighbors.contains { $0.state == .alive || $0.state == .suspect }
+    }
+
     package var begunPieces: PartialPieceStore? { network.begunPieces }
 
     package func statements(of name: ReferenceName) async -> [PeerStatement] {

@@ -68,7 +68,8 @@ package final class PeerNetwork: Sendable {
         let id = id(of: request)
         let members = gossip.members
         let zone = Set(members.filter { $0.zone == gossip.credentials.zone }.map(\.node))
-        let holders = await gossip.holders(of: id)
+        let suppliers = suppliers(of: request)
+        let holders = await gossip.holders(of: id).filter { suppliers?.contains($0) ?? true }
         let zones = Dictionary(members.lazy.map { ($0.node, $0.zone) }, uniquingKeysWith: { $1 })
         var plan = SourceSelection(
             holders: holders, zone: zone, otherZones: zones, localZoneFailed: localZoneFailed,
@@ -78,8 +79,10 @@ package final class PeerNetwork: Sendable {
         var event = SourceSelection.Event.start
         while !Task.isCancelled {
             switch plan.next(event, now: .now) {
-            case .find(let nodes):
-                switch await find(nodes) {
+            case .find(let offered):
+                let nodes = offered.filter { suppliers?.contains($0) ?? true }
+                // Waiting for a lease holder is pointless if its content would not be accepted.
+                switch nodes.isEmpty && !offered.isEmpty ? .denied : await find(nodes) {
                 case .found(let found, let node):
                     return ((found, node), zone.contains(node) ? nil : lease, false)
                 case .denied: event = .denied
@@ -209,7 +212,7 @@ package final class PeerNetwork: Sendable {
                     sentBadData(node, what: "a different blob instead of \(contentRequest)")
                     return .denied
                 }
-                return .found(found)
+                return contentRequest.relies(on: found.metadata) ? .found(found) : .denied
             case .denied(let reason):
                 logger.debug("peer \(node) refused to serve \(contentRequest): \(reason)")
                 return .denied
