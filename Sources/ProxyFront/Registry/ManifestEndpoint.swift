@@ -130,8 +130,9 @@ final class ManifestEndpoint: Sendable {
             }
             return (content, stale)
         case .failed(let failure, _):
-            // The manifest is cached, but this client may not read it.
-            if cached != nil, open == nil, !failure.isVerdict { throw admitted.privacyError }
+            // This node or a peer has the manifest. Clients send their credentials only after a challenge.
+            let isWithheld = cached != nil && open == nil || requested.withheld.current != nil
+            if isWithheld, !failure.isVerdict { throw admitted.privacyError }
             throw admitted.error(failure)
         }
     }
@@ -195,7 +196,12 @@ final class ManifestEndpoint: Sendable {
         }
         switch await names.answer(requested(.digest(digest), admitted), cached: nil) {
         case .found(let content, _): return content
-        case .failed(let failure, _): throw admitted.error(failure)
+        case .failed(let failure, _):
+            let isWithheld = !failure.isVerdict && !admitted.admission.includesPrivate
+            if isWithheld, await manifests.isPrivateAtPeers(digest, of: repository) {
+                throw admitted.privacyError
+            }
+            throw admitted.error(failure)
         }
     }
 

@@ -93,17 +93,24 @@ struct ManifestFetch: Sendable {
     ///   - takesPrivate: whether the client may read private content of the repository.
     ///   - metadata: the upstream's current metadata for the manifest, which overrides the peer's.
     func fromPeers(
-        _ digest: Digest, of repository: Repository, takesPrivate: Bool, metadata: ManifestMetadata? = nil
+        _ digest: Digest, of repository: Repository, metadata: ManifestMetadata? = nil,
+        takesPrivate: () async -> Bool = { true }
     ) async -> VerifiedManifest? {
         guard let peers = coordinator.peers,
-            let file = await peers.whole(repository.ask(for: digest), limit: Int(Manifest.limit)),
-            takesPrivate || file.metadata.access == .public
+            let file = await peers.whole(repository.ask(for: digest), limit: Int(Manifest.limit))
         else { return nil }
+        if file.metadata.access == .private, await !takesPrivate() { return nil }
         guard Digest(ofManifest: file.bytes, expecting: digest) == digest else {
             await peers.sentBadData(file.peer, what: "sent data that does not match \(repository)@\(digest)")
             return nil
         }
         return proven(file, digest, of: repository, metadata: metadata)
+    }
+
+    /// Returns whether a peer has the manifest as private content of the repository.
+    func isPrivateAtPeers(_ digest: Digest, of repository: Repository) async -> Bool {
+        await coordinator.peers?.whole(repository.ask(for: digest), limit: Int(Manifest.limit), waits: false)?
+            .metadata.access == .private
     }
 
     /// Wraps a peer's file that is known to match the digest.

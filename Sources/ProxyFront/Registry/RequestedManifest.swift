@@ -18,6 +18,8 @@ struct RequestedManifest: RegistryResource {
     let manifestStore: ManifestStore
     let linker: BlobLinker
     let regressions: TagRegressionCheck
+    /// Fulfilled if peers resolve the tag to a manifest that this client may not read.
+    let withheld = OneShot<Void>()
 
     private var repository: Repository { admitted.repository }
     private var tagsInUse: TagsInUse { manifests.coordinator.store.tagsInUse }
@@ -69,10 +71,10 @@ struct RequestedManifest: RegistryResource {
     ) async throws(FetchFailure) -> NamedContent {
         switch reference {
         case .digest(let digest):
-            if let given = await manifests.fromPeers(digest, of: repository, takesPrivate: requester == .node)
-            {
-                return content(given, from: .peer)
+            let given = await manifests.fromPeers(digest, of: repository) {
+                await access.takesPrivate(requester, admitted, probe: probe)
             }
+            if let given { return content(given, from: .peer) }
             return content(try await manifests.get(reference, of: repository, as: requester), from: .upstream)
         case .tag(let tag):
             guard let cached, cached.reference.isOfManifest else {
@@ -155,7 +157,7 @@ struct RequestedManifest: RegistryResource {
 
     private func fromPeers(_ tag: Tag, _ metadata: ManifestMetadata) async -> NamedContent? {
         guard let digest = metadata.digest else { return nil }
-        return await manifests.fromPeers(digest, of: repository, takesPrivate: true, metadata: metadata)
+        return await manifests.fromPeers(digest, of: repository, metadata: metadata)
             .map { content($0, from: .peer, taggedBy: .upstream(metadata.origin)) }
     }
 
@@ -247,7 +249,10 @@ struct RequestedManifest: RegistryResource {
         var found = content(manifest, from: .peer)
         if statement.access == .private { found.reference.access = .private }
         let probe = manifests.probe(.digest(statement.digest), of: repository)
-        guard await access.mayHave(found.reference, admitted, probe: probe) else { return nil }
+        guard await access.mayHave(found.reference, admitted, probe: probe) else {
+            withheld.fulfil(())
+            return nil
+        }
         found.others.append(found.reference)
         found.reference = tagged(found.reference)
         return found
