@@ -48,6 +48,8 @@ final class NodeComponents: Sendable {
     private let previous = RetiredComponents()
     /// Routes the requests of peers that use this node as their parent. Created on the first such request.
     private let memberFront = Mutex<Router?>(nil)
+    /// Nil outside a cluster.
+    private let loginSharing = Mutex<LoginSharing?>(nil)
     private let certificateService = Mutex<CertificateService?>(nil)
     /// Yields each new set of serving components, which then runs the background work.
     private let (successions, succeeds) = AsyncStream<ServingComponents>.makeStream(
@@ -233,9 +235,21 @@ final class NodeComponents: Sendable {
             deltas: { [deltas = persistent.deltas] in await deltas.answer($0, from: $1, content: $2) },
             logger: logger
         )
+        await shareLogins(in: cluster, logger: logger)
         try await cluster.serve(
             content, inventory: cluster.inventory(of: persistent.store, logger: logger),
             link: persistent.bandwidth.link)
+    }
+
+    private func shareLogins(in cluster: ClusterRuntime, logger: Logger) async {
+        guard let store = serving.withLock({ $0.clients.accessControls.verifiedCredentials.store }) else {
+            return
+        }
+        let sharing = LoginSharing(store: store, network: cluster.network, logger: logger) { [weak self] in
+            self?.serving.withLock { $0.configuration.access.verifiedCredentials.grace > .zero } ?? false
+        }
+        await sharing.start()
+        loginSharing.withLock { $0 = sharing }
     }
 
     private var presentFront: Router {
@@ -358,6 +372,8 @@ final class NodeComponents: Sendable {
     /// Runs background work until the task is cancelled.
     func maintain() async {
         async let cache: Void? = persistent.bucketCache?.run()
+        let sharing = loginSharing.withLock { $0 }
+        async let logins: Void? = sharing?.run()
         var work: Task<Void, Never>?
         for await parts in successions {
             work?.cancel()
@@ -371,6 +387,7 @@ final class NodeComponents: Sendable {
         work?.cancel()
         await work?.value
         await cache
+        await logins
     }
 
     /// Reports to the head office and installs rollouts until the task is cancelled.

@@ -5,58 +5,61 @@ import Support
 import Synchronization
 import Upstream
 
-/// Saves which credentials a registry has accepted for which repository, so that they can be checked after a restart
-/// during an outage (docs/access.md, Sources/ChunkStore/store-format.md).
+/// Saves which credentials a registry has accepted for which repository, on this node or on a neighbor, so that they
+/// can be checked during an outage (docs/access.md, Sources/ChunkStore/store-format.md).
 ///
-/// All hashes share the file's salt, so a check costs one Argon2id computation whatever the number of entries.
+/// All nodes of a zone use one salt, so a check costs one Argon2id computation whatever the number of entries.
 package actor CredentialHashStore {
-    private struct Contents: Codable {
-        var version = 1
-        var salt = Base64.encode((0..<PasswordHash.saltSize).map { _ in UInt8.random(in: .min ... .max) })
-        /// The time of the last acceptance in seconds since 1970, by repository and hash.
-        var repositories: [String: [String: Int64]] = [:]
+    /// What a registry has accepted credentials for.
+    enum Subject {
+        case repository(Repository)
+        /// A login, which gives no access to any repository.
+        case login(RegistryHost)
+
+        var name: String {
+            switch self {
+            case .repository(let repository): repository.description
+            case .login(let registry): registry.text
+            }
+        }
     }
 
     private struct KeptRepositories {
         let contains: @Sendable (Repository) async -> Bool
     }
 
-    private static let (repositoryLimit, hashesPerRepository, queueLimit) = (1024, 32, 64)
+    /// Any client can cause rejections, so they must leave room in the queue of hashes.
+    private static let rejectionQueueLimit = 4
 
-    /// The registries that had accepted credentials before the node started.
+    /// The registries that had accepted credentials for a repository before the node started.
     package nonisolated let registriesAtStart: Set<String>
     private let file: StateFile
     private let logger: Logger
-    private let keyedHash = KeyedHash()
-    private let (hashing, writing) = (AsyncMutex(), AsyncMutex())
+    private let hasher = CredentialHasher()
+    private let writing = AsyncMutex()
     private let kept = Mutex(KeptRepositories { _ in false })
-    private var contents = Contents()
-    /// The entries that the file has.
-    private var written: [String: [String: Int64]] = [:]
-    private var hashes = ExpiringCache<KeyedHash.Value, Task<String?, Never>>(limit: 1024)
-    private var queued = 0
+    private var salt: String
+    private var ledger: LoginLedger
+    /// These hashes have another salt, so they count only on this node, and only if the ledger has no entry.
+    private var earlier: CredentialHashFile.Earlier?
+    private var isSaved = true
+    /// Called for each change that neighbors must learn. Nil outside a cluster.
+    private var onChange: (@Sendable () -> Void)?
+    /// The actions that drop the verdicts in memory when a neighbor reports a rejection.
+    private var onRevocation = ExpiringCache<LoginLedger.Key, @Sendable () -> Void>(limit: 16_384)
+    private var unmatchedRejections = AttemptLimiter(burst: 30, refill: .seconds(2))
+    /// One moment on both clocks, to notice when the wall clock is set.
+    private var anchor = (wall: Int64(time(nil)), instant: ContinuousClock.now)
 
     /// Blocks.
     package init(file: String, logger: Logger) {
         (self.file, self.logger) = (StateFile(file), logger)
-        let saved = Self.read(file, logger: logger) ?? Contents()
-        registriesAtStart = Set(saved.repositories.keys.map { name in String(name.prefix { $0 != "/" }) })
-        contents = saved
-        written = saved.repositories
-    }
-
-    private static func read(_ file: String, logger: Logger) -> Contents? {
-        let consequence = "registry credentials work offline again once their registry has accepted them"
-        do {
-            guard let saved = try StateFile(file).read(Contents.self) else { return nil }
-            if saved.version == 1, Base64.decode(saved.salt)?.count == PasswordHash.saltSize,
-                saved.repositories.values.allSatisfy({ $0.values.allSatisfy { $0 >= 0 } })
-            {
-                return saved
-            }
-            logger.error("\(file) has an unknown format; \(consequence)")
-        } catch { logger.error("failed to read \(file); \(consequence): \(error)") }
-        return nil
+        let saved = CredentialHashFile.read(StateFile(file), logger: logger) ?? CredentialHashFile()
+        let ledger = saved.ledger
+        let subjects = Array(ledger.times(accepted: true).keys) + (saved.earlier?.repositories ?? [:]).keys
+        registriesAtStart = Set(
+            subjects.compactMap { name in name.firstIndex(of: "/").map { String(name[..<$0]) } })
+        (salt, self.ledger, earlier) = (saved.salt, ledger, saved.earlier)
     }
 
     /// Sets the test for repositories of `[keep]`, whose credentials do not expire during an outage.
@@ -64,110 +67,155 @@ package actor CredentialHashStore {
         kept.withLock { $0 = KeptRepositories(contains: isKept) }
     }
 
+    // MARK: clients
+
     /// Returns whether `contains` would have to compute a hash.
-    func isNewGuess(_ credential: UpstreamCredential, for repository: Repository) -> Bool {
-        contents.repositories[repository.description] != nil
-            && hashes.value(for: keyedHash(credential.hashInput), now: .now) == nil
+    func isNewGuess(_ credential: UpstreamCredential, for subject: Subject) async -> Bool {
+        guard lastAcceptance(for: subject) != nil else { return false }
+        return await !hasher.isCached(credential, salt: salt)
     }
 
     /// Returns whether the registry accepted the credentials within `grace`. For a kept repository, time stops at the
     /// last acceptance of any credentials: an outage expires nothing, but replaced credentials still expire.
-    func contains(_ credential: UpstreamCredential, for repository: Repository, grace: Duration) async -> Bool
-    {
-        guard grace > .zero, contents.repositories[repository.description] != nil,
-            let hash = await hash(of: credential)
+    func contains(_ credential: UpstreamCredential, for subject: Subject, grace: Duration) async -> Bool {
+        guard grace > .zero, lastAcceptance(for: subject) != nil,
+            let hash = await hasher.hash(of: credential, salt: salt)
         else { return false }
-        let isKept = await kept.withLock { $0 }.contains(repository)
-        guard let entries = contents.repositories[repository.description], let accepted = entries[hash] else {
-            return false
+        let key = LoginLedger.Key(subject: subject.name, hash: hash)
+        let earlierHash = ledger[key] == nil ? await earlierHash(of: credential, for: subject) : nil
+        var isKept = false
+        if case .repository(let repository) = subject {
+            isKept = await kept.withLock { $0 }.contains(repository)
         }
-        let end = isKept ? entries.values.max() ?? accepted : Int64(time(nil))
+        let now = now()
+        let accepted =
+            ledger[key].map { $0.isAccepted ? $0.time : nil }
+            ?? earlierHash.flatMap { earlier?.repositories[key.subject]?[$0] }
+        guard let accepted else { return false }
+        let end = isKept ? lastAcceptance(for: subject) ?? accepted : now
         return .seconds(abs(end - accepted)) < grace
     }
 
-    func insert(_ credential: UpstreamCredential, for repository: Repository, grace: Duration) async {
-        guard grace > .zero, let hash = await hash(of: credential) else { return }
-        let (name, now) = (repository.description, Int64(time(nil)))
-        // An entry from the future, after the clock was set back, would make this one look replaced.
-        var entries = (contents.repositories[name] ?? [:]).mapValues { min($0, now) }
-            .filter { $0.key != hash && .seconds(now - $0.value) < grace }
-        if entries.count >= Self.hashesPerRepository, let oldest = entries.min(by: { $0.value < $1.value }) {
-            entries[oldest.key] = nil
+    /// - Parameter onRevocation: called if a neighbor reports that the registry has rejected the credentials.
+    func insert(
+        _ credential: UpstreamCredential, for subject: Subject, grace: Duration,
+        onRevocation: @escaping @Sendable () -> Void
+    ) async {
+        guard grace > .zero, let hash = await hasher.hash(of: credential, salt: salt) else { return }
+        let (key, now) = (LoginLedger.Key(subject: subject.name, hash: hash), now())
+        self.onRevocation.set(onRevocation, for: key, until: .now + grace + .seconds(86_400))
+        updateEarlier(key.subject) { times in
+            times.mapValues { min($0, now) }.filter { .seconds(now - $0.value) < grace }
         }
-        entries[hash] = now
-        if contents.repositories[name] == nil, contents.repositories.count >= Self.repositoryLimit,
-            let oldest = contents.repositories.compactMapValues({ $0.values.max() }).min(by: {
-                $0.value < $1.value
-            })
-        {
-            contents.repositories[oldest.key] = nil
-        }
-        contents.repositories[name] = entries
-        // The saved time is coarse, so that the file is rarely written.
-        if let saved = written[name], saved.count == entries.count, let last = saved[hash],
-            .seconds(abs(now - last)) < min(.seconds(3600), grace / 10)
-        {
-            return
+        // The saved time is coarse, so that the file is rarely written and neighbors are rarely called.
+        if ledger.accept(key, now: now, resolution: min(3600, (grace / 10).components.seconds)) {
+            isSaved = false
+            onChange?()
         }
         await save()
     }
 
-    func remove(_ credential: UpstreamCredential, for repository: Repository) async {
-        let name = repository.description
-        // Any client can cause rejections, so they must leave room in the queue.
-        guard contents.repositories[name] != nil, let hash = await hash(of: credential, queueLimit: 4),
-            contents.repositories[name]?.removeValue(forKey: hash) != nil
+    func remove(_ credential: UpstreamCredential, for subject: Subject, grace: Duration) async {
+        let keepsUnmatched =
+            onChange != nil && grace > .zero
+            && unmatchedRejections.consumeAttempt(AddressBlock(nil), now: .now) == nil
+        guard keepsUnmatched || lastAcceptance(for: subject) != nil,
+            let hash = await hasher.hash(of: credential, salt: salt, queueLimit: Self.rejectionQueueLimit)
         else { return }
-        if contents.repositories[name]?.isEmpty == true { contents.repositories[name] = nil }
-        guard await !save() else { return }
-        // Rejected credentials must not return after a restart, even if the disk is full.
-        written = [:]
-        _ = try? await StateFile.onThread { [file] in unlink(file.path) }
-    }
-
-    /// Returns nil if the queue is full or memory is short.
-    private func hash(of credential: UpstreamCredential, queueLimit: Int = queueLimit) async -> String? {
-        let key = keyedHash(credential.hashInput)
-        if let known = hashes.value(for: key, now: .now) { return await known.value }
-        guard queued < queueLimit, let salt = Base64.decode(contents.salt) else { return nil }
-        queued += 1
-        defer { queued -= 1 }
-        let task = Task { [hashing] () -> String? in
-            try? await hashing.locked { @Sendable in
-                try await StateFile.onThread { PasswordHash.derive(credential.hashInput, salt: salt) }
-            }
+        let key = LoginLedger.Key(subject: subject.name, hash: hash)
+        var wasAccepted = false
+        if let hash = await earlierHash(of: credential, for: subject, queueLimit: Self.rejectionQueueLimit) {
+            wasAccepted = earlier?.repositories[key.subject]?[hash] != nil
+            updateEarlier(key.subject) { $0.filter { $0.key != hash } }
         }
-        hashes.set(task, for: key, until: .now + .seconds(86_400))
-        let hash = await task.value
-        if hash == nil { hashes.remove(key) }
-        return hash
+        if ledger.reject(key, now: now()) {
+            wasAccepted = true
+            onChange?()
+        } else if keepsUnmatched {
+            if ledger[key] == nil { ledger.rejectUnmatched(key, now: now()) }
+        } else if !wasAccepted {
+            return
+        }
+        isSaved = false
+        await save(orRemove: wasAccepted)
     }
 
-    @discardableResult
-    private func save() async -> Bool {
+    private func lastAcceptance(for subject: Subject) -> Int64? {
+        [ledger.lastAcceptance(for: subject.name), earlier?.repositories[subject.name]?.values.max()]
+            .compactMap(\.self).max()
+    }
+
+    private func earlierHash(
+        of credential: UpstreamCredential, for subject: Subject, queueLimit: Int = 64
+    ) async -> String? {
+        guard let earlier, earlier.repositories[subject.name] != nil else { return nil }
+        return await hasher.hash(of: credential, salt: earlier.salt, queueLimit: queueLimit)
+    }
+
+    private func updateEarlier(_ subject: String, _ change: ([String: Int64]) -> [String: Int64]) {
+        guard let times = earlier?.repositories[subject].map(change) else { return }
+        earlier?.repositories[subject] = times.isEmpty ? nil : times
+        if earlier?.repositories.isEmpty == true { earlier = nil }
+    }
+
+    private func now() -> Int64 {
+        let (wall, instant) = (Int64(time(nil)), ContinuousClock.now)
+        let step = wall - anchor.wall - (instant - anchor.instant).components.seconds
+        if abs(step) > 60 {
+            ledger.clockMoved(by: step)
+            (anchor, isSaved) = ((wall, instant), false)
+        }
+        return wall
+    }
+
+    // MARK: neighbors
+
+    /// Starts to use the zone's salt. Call it before the first client's request.
+    /// - Parameter onChange: called for each change that the neighbors must learn.
+    package func joinZone(salt bytes: [UInt8], onChange: @escaping @Sendable () -> Void) {
+        self.onChange = onChange
+        let zoneSalt = Base64.encode(bytes)
+        guard zoneSalt != salt else { return }
+        let accepted = ledger.times(accepted: true)
+        if !accepted.isEmpty { earlier = CredentialHashFile.Earlier(salt: salt, repositories: accepted) }
+        (salt, ledger) = (zoneSalt, LoginLedger())
+    }
+
+    /// Returns the changes after `sequence`, and the sequence number of the last change. 0 selects all entries.
+    package func reports(after sequence: Int) -> (reports: [LoginReport], sequence: Int) {
+        let now = now()
+        return (ledger.reports(after: sequence, now: now), ledger.sequence)
+    }
+
+    /// Applies and saves a trusted neighbor's reports.
+    package func merge(_ reports: [LoginReport]) async {
+        let merge = ledger.merge(reports, now: now())
+        guard merge.isChanged else { return }
+        for key in merge.revoked { onRevocation.value(for: key, now: .now)?() }
+        if merge.hasOverruled { onChange?() }
+        isSaved = false
+        await save(orRemove: !merge.revoked.isEmpty)
+    }
+
+    // MARK: the file
+
+    /// - Parameter orRemove: whether to delete a file that cannot be written. Rejected credentials must not return
+    ///   after a restart, even if the disk is full.
+    private func save(orRemove: Bool = false) async {
         do {
             try await writing.locked { @Sendable in try await self.write() }
-            return true
         } catch {
             logger.error("failed to save the hashes of registry credentials: \(error)")
-            return false
+            if orRemove { _ = try? await StateFile.onThread { [file] in unlink(file.path) } }
         }
     }
 
     private func write() async throws {
-        let next = contents
-        guard next.repositories != written else { return }
-        try await file.save(json: next)
-        written = next.repositories
-    }
-}
-
-extension UpstreamCredential {
-    /// A user name cannot contain a colon (RFC 7617).
-    fileprivate var hashInput: String {
-        switch self {
-        case .basic(let user, let password): "basic:\(user):\(password)"
-        case .bearer(let token): "bearer:\(token)"
+        guard !isSaved else { return }
+        isSaved = true
+        do { try await file.save(json: CredentialHashFile(ledger, salt: salt, earlier: earlier)) } catch {
+            isSaved = false
+            throw error
         }
     }
 }

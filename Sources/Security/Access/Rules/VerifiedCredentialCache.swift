@@ -9,6 +9,7 @@ import Upstream
 /// Verdicts are cached under keyed hashes. When a verdict expires, the upstream is queried again; while
 /// it is unreachable, previously valid credentials stay valid for a grace period. After a restart, all
 /// credentials are verified again, or looked up in the `CredentialHashStore` if the upstream is unreachable.
+/// That store also has the verdicts that the node's neighbors have seen.
 public final class VerifiedCredentialCache: Sendable {
     public struct Configuration: Sendable, Equatable {
         /// How long an acceptance by the upstream is cached.
@@ -48,6 +49,8 @@ public final class VerifiedCredentialCache: Sendable {
 
     package let store: CredentialHashStore?
     package let reusable = ReusableCredentials()
+    /// Whether the verdicts are on logins at a registry rather than on repositories.
+    private let isOfLogins: Bool
     private let configuration: Configuration
     private let now: @Sendable () -> ContinuousClock.Instant
     private let hash = KeyedHash()
@@ -62,10 +65,11 @@ public final class VerifiedCredentialCache: Sendable {
     }
 
     package init(
-        _ configuration: Configuration, store: CredentialHashStore? = nil,
+        _ configuration: Configuration, store: CredentialHashStore? = nil, isOfLogins: Bool = false,
         now: @escaping @Sendable () -> ContinuousClock.Instant
     ) {
         self.store = store
+        self.isOfLogins = isOfLogins
         self.configuration = configuration
         self.now = now
         state = Mutex(
@@ -78,10 +82,15 @@ public final class VerifiedCredentialCache: Sendable {
 
     private let others = Mutex<[Query: VerifiedCredentialCache]>([:])
 
-    /// Returns the cache, with the same lifetimes, for verdicts on an action other than pulling.
+    /// Returns the cache, with the same lifetimes, for verdicts on an action other than pulling. Verdicts on
+    /// pushes are not saved.
     package func cache(for question: Query) -> VerifiedCredentialCache {
         others.withLock { others in
-            let cache = others[question] ?? VerifiedCredentialCache(configuration, now: now)
+            let cache =
+                others[question]
+                ?? VerifiedCredentialCache(
+                    configuration, store: question == .login ? store : nil, isOfLogins: question == .login,
+                    now: now)
             others[question] = cache
             return cache
         }
@@ -110,14 +119,15 @@ public final class VerifiedCredentialCache: Sendable {
         case .known(let verdict): return verdict
         case .throttled:
             // Saved credentials are exempt from the address's limit, but the upstream may have revoked them.
-            guard isLimited, await store?.isNewGuess(credential, for: repository) == false,
+            guard isLimited, await store?.isNewGuess(credential, for: subject(repository)) == false,
                 await isSaved(credential, repository)
             else { return false }
             return await admits(credential, to: repository, isLimited: false, verify: verify)
         case .join(let proof): return (try? await proof.value()) ?? false
         case .verify(let proof):
             Task.detached {
-                let isNewGuess = await self.store?.isNewGuess(credential, for: repository) == true
+                let isNewGuess =
+                    await self.store?.isNewGuess(credential, for: self.subject(repository)) == true
                 let timeout = Task {
                     try await Task.sleep(for: Self.verdictTimeout)
                     if await self.isSaved(credential, repository), !Task.isCancelled { proof.fulfil(true) }
@@ -152,16 +162,23 @@ public final class VerifiedCredentialCache: Sendable {
 
     /// Saves credentials that the upstream has just accepted, for use during an outage.
     package func save(_ credential: UpstreamCredential, to repository: Repository) async {
-        await store?.insert(credential, for: repository, grace: configuration.grace)
+        let key = key(credential, repository)
+        await store?.insert(credential, for: subject(repository), grace: configuration.grace) { [weak self] in
+            self?.state.withLock { $0.proven.remove(key) }
+        }
+    }
+
+    private func subject(_ repository: Repository) -> CredentialHashStore.Subject {
+        isOfLogins ? .login(repository.registry) : .repository(repository)
     }
 
     private func isSaved(_ credential: UpstreamCredential, _ repository: Repository) async -> Bool {
-        await store?.contains(credential, for: repository, grace: configuration.grace) == true
+        await store?.contains(credential, for: subject(repository), grace: configuration.grace) == true
     }
 
     private func forget(_ credential: UpstreamCredential, _ repository: Repository) async {
         reusable.refused(credential, for: repository)
-        await store?.remove(credential, for: repository)
+        await store?.remove(credential, for: subject(repository), grace: configuration.grace)
     }
 
     private func key(_ credential: UpstreamCredential, _ repository: Repository) -> KeyedHash.Value {
