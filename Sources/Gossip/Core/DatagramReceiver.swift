@@ -29,6 +29,15 @@ struct DatagramReceiver: Sendable {
         return Opened(sender: sender, boot: head.boot, messages: messages)
     }
 
+    /// - Returns: nil unless the datagram is an authentic beacon. That of another cluster counts as malformed.
+    mutating func openBeacon(_ datagram: [UInt8], from source: Endpoint, _ cluster: ClusterView) -> (
+        beacon: Beacon, endpoint: Endpoint
+    )? {
+        let opened = Beacon.open(datagram, from: source, secret: cluster.own.credentials.secret)
+        if opened == nil { drops.malformed += 1 }
+        return opened
+    }
+
     private mutating func drop(_ reason: WritableKeyPath<DatagramDrops, UInt64>) -> Opened? {
         drops[keyPath: reason] += 1
         return nil

@@ -10,7 +10,7 @@ extension GossipCore {
     package var health: Int { prober.health }
     /// Counts of dropped datagrams.
     package var drops: DatagramDrops { intake.drops }
-    package var memberCount: Int { cluster.members.count }
+    package var memberCount: Int { cluster.memberCount }
     /// The number of objects in this node's inventory.
     public var inventoryCount: Int { cluster.own.log.ids.count }
     /// Returns the addresses of other machines that use this node's key.
@@ -24,19 +24,31 @@ extension GossipCore {
     /// Returns the reachable members in order of preference.
     public func nearest(now: GossipTime) -> [NodeID] { cluster.nearest(now: now).map { cluster[$0].node } }
 
-    /// Returns all known members in order of discovery.
-    public func members(now: GossipTime) -> [MemberView] { cluster.members.map { MemberView($0, now: now) } }
+    /// Returns all known members in order of position.
+    public func members(now: GossipTime) -> [MemberView] {
+        cluster.known.map { MemberView(cluster[$0], now: now) }
+    }
 
     /// Returns the members to show to operators. Nodes that were excluded, have left or were replaced by
     /// another node are omitted after some time.
     package func shownMembers(now: GossipTime) -> [MemberView] {
-        let living = Set(cluster.members.lazy.filter(\.isReached).map(\.endpoint))
-        return cluster.members.lazy.filter { member in
+        shown(now: now).map { MemberView(cluster[$0], now: now) }
+    }
+
+    /// Returns the other member of a zone of two, reachable or not.
+    package func soleNeighbor(now: GossipTime) -> NodeID? {
+        cluster.near.count > 1 ? nil : cluster.soleNeighbor(among: shown(now: now))
+    }
+
+    private func shown(now: GossipTime) -> [Int] {
+        let living = Set(cluster.reached.map { cluster[$0].endpoint })
+        return cluster.known.filter { position in
+            let member = cluster[position]
             guard let gone = member.gone else { return true }
             guard cluster.isAdmitted(member) else { return now - gone < Member.shownWhenExcluded }
             let isReplaced = living.contains(member.endpoint)
             return now - gone < (isReplaced ? Member.shownWhenReplaced : Member.shownWhenGone)
-        }.map { MemberView($0, now: now) }
+        }
     }
 
     package func view(of node: NodeID, now: GossipTime) -> MemberView? {

@@ -9,20 +9,28 @@ import struct FoundationEssentials.Date
 public struct GossipCore: Sendable {
     /// The maximum number of requests answered per datagram; a node normally sends one or two.
     package static let answerLimit = 8
-    /// Up to this many members, each new one is saved at once. Every save writes all members.
+    /// Up to this many reachable members, each new one is saved at once. Every save writes all members.
     private static let promptSaveLimit = 100
+    private static let sweepInterval = Duration.seconds(60)
+    /// The interval between saves while a short-lived member's history grows.
+    private static let historyInterval = Duration.seconds(900)
 
     package var cluster: ClusterView
     private(set) var prober: Prober
     package var suspicions = Suspicions()
     private var membershipSync: MembershipSync
+    private var beaconSender: BeaconSender
+    private var beaconReceiver = BeaconReceiver()
     package var inventories = InventorySync()
     package var owners: OwnerQueries
     private var connectivityProbes = ConnectivityProbes()
     private(set) var intake = DatagramReceiver()
 
     private(set) var clock: TrustedClock
+    /// The system's wall-clock time at the last input.
+    private(set) var wall: Date
     private var nextPersist: GossipTime
+    private var nextSweep: GossipTime
 
     /// - Parameters:
     ///   - trust: empty or already populated; the contents of `state` are merged into it.
@@ -32,7 +40,8 @@ public struct GossipCore: Sendable {
         _ configuration: GossipConfiguration, credentials: ClusterCredentials, trust: Trust, state: [UInt8],
         now: GossipTime, wall: Date, rng: inout GossipRandom
     ) {
-        let kept = PersistedState(state)
+        let kept = PersistedState(state, now: now)
+        self.wall = wall
         clock = TrustedClock(kept: kept.time)
         let epoch = rng.next()
         // A node that lost its disk must not reuse a boot number that other members associate with another
@@ -47,15 +56,11 @@ public struct GossipCore: Sendable {
         owners = OwnerQueries(lastNumber: UInt32(truncatingIfNeeded: rng.next()))
         prober = Prober(firstProbe: now + .seconds(Double.random(in: 0..<1, using: &rng)))
         membershipSync = MembershipSync(configuration, now: now)
-        nextPersist = now
+        (nextPersist, nextSweep) = (now, now + ClusterView.forgettingDelay)
         kept.restoreTrust(into: &cluster.trust)
-        for certifiedRecord in kept.certifiedRecords { cluster.learn(certifiedRecord, spreads: false) }
-        membershipSync.addSeeds(cluster.members.filter { $0.status != .left }, now: now)
-        // Restored members count as dead until they are heard from.
-        for position in cluster.members.indices.reversed() where cluster.members[position].status != .left {
-            cluster.set(.dead, of: position)
-        }
+        kept.restoreMembers(into: &cluster, wall: wall)
         _ = cluster.drainChanges()
+        beaconSender = BeaconSender(cluster)
     }
 
     private var isLeaving: Bool { cluster.own.record.isLeaving }
@@ -65,7 +70,8 @@ public struct GossipCore: Sendable {
         if isLeaving { return .distantFuture }
         return min(
             prober.nextWake, cluster.nextWake, cluster.own.nextWake, membershipSync.nextWake, owners.nextWake,
-            connectivityProbes.nextWake, cluster.hasUnsavedChanges ? nextPersist : .distantFuture)
+            connectivityProbes.nextWake, beaconSender.nextWake, nextSweep,
+            cluster.hasUnsavedChanges ? nextPersist : .distantFuture)
     }
 
     /// Processes one input and appends its effects in execution order.
@@ -76,6 +82,7 @@ public struct GossipCore: Sendable {
         _ input: GossipInput, now: GossipTime, wall: Date, rng: inout GossipRandom,
         into effects: inout [GossipEffect]
     ) {
+        self.wall = wall
         cluster.begin(now: now, trusted: clock.now(wall, at: now), random: rng)
         if handleInput(input) { tick() }
         cluster.flushTunnels()
@@ -88,6 +95,8 @@ public struct GossipCore: Sendable {
     private mutating func handleInput(_ input: GossipInput) -> Bool {
         switch input {
         case .wake: break
+        case .datagram(let bytes, let source) where bytes.count == Beacon.byteCount:
+            return handleBeacon(bytes, from: source)
         case .datagram(let bytes, let endpoint): return handleDatagram(bytes, via: .udp(endpoint))
         case .inventory(let add, let remove):
             guard cluster.own.log.change(add: add, remove: remove) else { break }
@@ -109,7 +118,9 @@ public struct GossipCore: Sendable {
             cluster[position].proximity.note(observation, now: cluster.now)
         case .revocations(let list): cluster.enforce(list)
         case .roots(let roots): cluster.enforce(roots)
-        case .members(let list): cluster.enforce(list)
+        case .members(let list):
+            cluster.enforce(list)
+            beaconSender.restart(cluster)
         case .certificate(let certificate):
             // Send the certificate to its node first; that node's next record carries it to all other
             // members.
@@ -137,7 +148,9 @@ public struct GossipCore: Sendable {
         refute()
         switch prober.follow(&cluster) {
         case .unmet(let position): membershipSync.startSync(position, &cluster)
-        case .unanswered(let position): suspicions.suspectUnanswered(position, &cluster)
+        case .unanswered(let position):
+            suspicions.suspectUnanswered(position, &cluster)
+            if cluster.isNear(position) { beaconSender.restart(cluster) }
         case nil: break
         }
         prober.begin(&cluster)
@@ -148,16 +161,38 @@ public struct GossipCore: Sendable {
         for token in cluster.exchanges.overdue(now: cluster.now) {
             finishExchange(token, .failure(ExchangeFailure("no response")))
         }
+        sweepIfDue()
         membershipSync.tick(&cluster)
+        beaconSender.tick(&cluster)
         owners.tick(&cluster)
         inventories.pull(&cluster)
         cluster.gossip()
         persistIfDue()
     }
 
+    /// Does the work that takes time in proportion to the number of members.
+    private mutating func sweepIfDue() {
+        guard cluster.now >= nextSweep else { return }
+        nextSweep = cluster.now + Self.sweepInterval
+        cluster.forgetDeparted()
+        membershipSync.retryLeftSeeds(cluster)
+        for position in cluster.reached { membershipSync.checkAddress(of: position, &cluster) }
+        // Saving once more after a member has become long-lived records that it is.
+        let longest = MemberHistory.longLife + Self.historyInterval * 2
+        if cluster.now - nextPersist >= Self.historyInterval,
+            cluster.known.contains(where: { position in
+                let member = cluster[position]
+                return member.isReached
+                    ? member.history.presence(now: cluster.now) < longest : !cluster.isPermanent(position)
+            })
+        {
+            cluster.hasUnsavedChanges = true
+        }
+    }
+
     /// Saves new members at once, and other changes at most every five seconds.
     private mutating func persistIfDue() {
-        let isUrgent = cluster.hasUnsavedMembers && cluster.members.count <= Self.promptSaveLimit
+        let isUrgent = cluster.hasUnsavedMembers && cluster.reached.count <= Self.promptSaveLimit
         guard cluster.hasUnsavedChanges, isUrgent || cluster.now >= nextPersist else { return }
         (cluster.hasUnsavedChanges, cluster.hasUnsavedMembers) = (false, false)
         nextPersist = cluster.now + .seconds(5)
@@ -175,6 +210,9 @@ public struct GossipCore: Sendable {
             } else {
                 prober.remove(position)
                 owners.leases.drop(cluster[position].tag)
+                if cluster.isNear(position), cluster[position].status == .dead {
+                    beaconSender.restart(cluster)
+                }
             }
         }
     }
@@ -187,6 +225,7 @@ public struct GossipCore: Sendable {
         }
         cluster.renewOwnRecord(next)
         prober.noteAccusation(cluster)
+        beaconSender.noteRefutation(&cluster)
         // Members that considered this node dead may have missed its inventory updates.
         let sequence = cluster.own.log.sequence
         if sequence > 0 { cluster.spreadHint(of: cluster.own.tag, sequence) }
@@ -196,12 +235,14 @@ public struct GossipCore: Sendable {
     /// runs.
     private mutating func move(to endpoints: [Endpoint], seeds: [GossipConfiguration.Seed]) {
         membershipSync.replaceSeeds(cluster.configuration.seeds, by: seeds, now: cluster.now)
+        if seeds != cluster.configuration.seeds { beaconSender.restart(cluster) }
         cluster.configuration.seeds = seeds
         guard !endpoints.isEmpty, endpoints != cluster.configuration.endpoints, !isLeaving else { return }
         cluster.configuration.endpoints = endpoints
         for position in cluster.members.indices { cluster[position].selectEndpoint(from: endpoints) }
         cluster.renewOwnRecord(cluster.own.record.incarnation.next)
         membershipSync.retryAll(now: cluster.now)
+        beaconSender.restart(cluster)
     }
 
     private mutating func announce(_ names: [UInt8]) {
@@ -231,7 +272,7 @@ public struct GossipCore: Sendable {
                 let limit = cluster.configuration.memberLimit
                 let request = try MembershipSyncRequest(from: &reader, memberLimit: limit)
                 guard request.certifiedRecord.record.node == node else { return [] }
-                return membershipSync.answer(request, &cluster)?.encoded ?? []
+                return membershipSync.answer(request, &cluster)?.encoded(now: cluster.now) ?? []
             case .snapshot:
                 guard let position = cluster.position(of: node), cluster.isAdmitted(position) else {
                     return []
@@ -258,6 +299,9 @@ public struct GossipCore: Sendable {
         case .membershipSync(let endpoint):
             membershipSync.finish(at: endpoint, result, &cluster)
             if case .failure = result { suspectUnmet(at: endpoint) }
+        case .beacon(let endpoint): membershipSync.finishBeaconSync(at: endpoint, result, &cluster)
+        case .addressCheck(let node, let endpoint):
+            membershipSync.finishAddressCheck(of: node, at: endpoint, result, &cluster)
         case .page(let position):
             inventories.handlePage(try? result.get().1, of: position, &cluster)
         case .datagrams(let tag):
@@ -272,9 +316,9 @@ public struct GossipCore: Sendable {
     /// A failed first ping is excused until the sync that follows it fails too. Waiting for another ping would
     /// take a whole round.
     private mutating func suspectUnmet(at endpoint: Endpoint) {
-        for position in cluster.members.indices {
+        for position in cluster.reached {
             let member = cluster[position]
-            guard member.isIntroduced, member.lastDatagram == nil, member.isReached,
+            guard member.isIntroduced, member.lastDatagram == nil,
                 member.certifiedRecord.record.endpoints.contains(endpoint)
             else { continue }
             suspicions.suspectUnanswered(position, &cluster)
@@ -282,6 +326,15 @@ public struct GossipCore: Sendable {
     }
 
     // MARK: datagrams
+
+    /// - Returns: false if the beacon was dropped.
+    private mutating func handleBeacon(_ datagram: [UInt8], from source: Endpoint) -> Bool {
+        guard let (beacon, endpoint) = intake.openBeacon(datagram, from: source, cluster), !isLeaving,
+            beaconReceiver.shouldContact(beacon, at: endpoint, cluster)
+        else { return false }
+        membershipSync.startSync(with: beacon, at: endpoint, &cluster)
+        return true
+    }
 
     /// Handles the datagrams that have come through a member's tunnel.
     private mutating func handleBatch(_ batch: DatagramBatch, from position: Int) {

@@ -11,22 +11,40 @@ struct PersistedState {
     var boot: UInt32 = 0
     var time = TrustedClock.build
     var trust: [UInt8] = []
-    var certifiedRecords: [CertifiedMemberRecord] = []
+    /// A member has no history if a release up to 0.5.0 wrote the state.
+    var members: [(certifiedRecord: CertifiedMemberRecord, history: MemberHistory?)] = []
+    /// The system's wall-clock time when the state was written.
+    var written = Date(seconds: 0)
+    var former: [FormerMembers.Entry] = []
     /// Whether the entire state could be decoded.
     private(set) var isWhole = false
 
     /// Decodes as much of `bytes` as possible, so that a corrupt file loses state but does not prevent
     /// startup.
-    init(_ bytes: [UInt8]) {
+    init(_ bytes: [UInt8], now: GossipTime = GossipTime()) {
         var reader = WireReader(bytes)
         do throws(WireError) {
             guard try reader.read(UInt8.self) == Self.version else { return }
             boot = try reader.read()
             time = Date(seconds: try reader.read())
             trust = Array(try reader.readBlock(limit: 1 << 24))
-            for _ in 0..<(try reader.readCount(limit: Self.recordLimit)) {
-                if let certifiedRecord = try CertifiedMemberRecord.readable(from: &reader) {
-                    certifiedRecords.append(certifiedRecord)
+            var indices: [Int] = []
+            let count = try reader.readCount(limit: Self.recordLimit)
+            for index in 0..<count {
+                guard let certifiedRecord = try CertifiedMemberRecord.readable(from: &reader) else {
+                    continue
+                }
+                members.append((certifiedRecord, nil))
+                indices.append(index)
+            }
+            if !reader.isAtEnd {
+                guard let histories = MemberHistory.readList(from: &reader, count: count, now: now) else {
+                    return
+                }
+                for (member, index) in indices.enumerated() { members[member].history = histories[index] }
+                written = Date(seconds: try reader.read())
+                for _ in 0..<(try reader.readCount(limit: FormerMembers.limit)) {
+                    former.append(try FormerMembers.Entry(from: &reader))
                 }
             }
             isWhole = true
@@ -38,6 +56,26 @@ struct PersistedState {
     func restoreTrust(into value: inout Trust) -> Bool {
         var reader = WireReader(trust)
         return (try? value.restore(from: &reader)) != nil
+    }
+
+    /// Adds the saved members, which count as dead until they are heard from.
+    func restoreMembers(into cluster: inout ClusterView, wall: Date) {
+        // A clock that was wrong can only make this node forget sooner a short-lived member that was already gone.
+        let downtime = written < TrustedClock.build ? 0 : max(0, wall.timeIntervalSince(written))
+        for (certifiedRecord, saved) in members {
+            var history = saved ?? MemberHistory(now: cluster.now)
+            if saved == nil { history.isIncomplete = true }
+            history.addDowntime(.seconds(downtime))
+            history.set(isReached: false, now: cluster.now)
+            cluster.learn(certifiedRecord, spreads: false)
+            guard let position = cluster.position(of: certifiedRecord.record.node) else { continue }
+            if cluster[position].status != .left { cluster.set(.dead, of: position) }
+            cluster[position].history = history
+        }
+        for entry in former {
+            let tag = cluster.own.credentials.secret.tag(of: entry.node)
+            cluster.former.add(entry, as: tag)
+        }
     }
 
     static func isWhole(_ bytes: [UInt8], for trust: Trust) -> Bool {
@@ -56,13 +94,24 @@ extension GossipCore {
         var inner = WireWriter()
         cluster.trust.encode(into: &inner)
         writer.writeBlock(inner.bytes)
-        // Forget members that have left, unless their roles changed: such a member could return with its old
+        // A member that has left needs its record only if its roles changed: it could return with its old
         // certificate.
-        let known = cluster.members.filter {
-            $0.status != .left || $0.certifiedRecord.certificate?.isRenewal == true
-        }.prefix(PersistedState.recordLimit)
-        writer.writeNumber(known.count)
-        for member in known { member.certifiedRecord.write(to: &writer) }
+        func needsRecord(_ position: Int) -> Bool {
+            cluster[position].status != .left
+                || cluster[position].certifiedRecord.certificate?.isRenewal == true
+        }
+        let known = cluster.known
+        let members = known.filter(needsRecord).prefix(PersistedState.recordLimit)
+        writer.writeNumber(members.count)
+        for position in members { cluster[position].certifiedRecord.write(to: &writer) }
+        MemberHistory.write(members.map { cluster[$0].history }, to: &writer, now: cluster.now)
+        writer.write(wall.seconds)
+        let left = known.filter { !needsRecord($0) }.compactMap {
+            cluster.formerEntry(of: $0, isForgotten: false)
+        }
+        let former = (cluster.former.all + left).suffix(FormerMembers.limit)
+        writer.writeNumber(former.count)
+        for entry in former { entry.write(to: &writer) }
         return writer.bytes
     }
 

@@ -63,6 +63,10 @@ public struct Endpoint: Hashable, Comparable, Sendable, CustomStringConvertible 
         }
     }
 
+    var isLoopback: Bool {
+        address.count == 4 ? address[0] == 127 : address.dropLast().allSatisfy { $0 == 0 } && address[15] == 1
+    }
+
     public var description: String { address.count == 16 ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
     public static func < (left: Endpoint, right: Endpoint) -> Bool {

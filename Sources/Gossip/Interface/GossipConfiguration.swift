@@ -15,6 +15,8 @@ public struct GossipConfiguration: Sendable {
     /// The addresses that this node advertises; at least one.
     public var endpoints: [Endpoint]
     public var seeds: [Seed]
+    /// The ports of the seeds that are given by host name, and are missing from `seeds` while DNS is down.
+    public var namedSeedPorts: [UInt16] = []
     /// The other zones in order of distance, nearest first.
     public var zoneOrder: [Zone]
     public var software: String
@@ -43,7 +45,7 @@ public struct GossipConfiguration: Sendable {
     public var exchangeInterval: Duration = .seconds(60)
     /// The interval between membership syncs with other zones, counted across all members of a zone.
     public var farExchangeInterval: Duration = .seconds(900)
-    /// The interval between attempts to contact a node that is dead or has never been reached.
+    /// The interval between rounds of attempts to contact dead members.
     public var retryInterval: Duration = .seconds(10)
     public var memberLimit = 16_384
     /// The number of datagrams per second accepted from one member, and also the burst size.

@@ -76,6 +76,8 @@ public enum GossipInput: Sendable {
 
 public enum GossipEffect: Sendable {
     case send([UInt8], to: Endpoint)
+    /// Broadcasts a beacon to these ports on the machine's LANs.
+    case beacon(Beacon, ports: [UInt16])
     case exchange(token: UInt64, with: Endpoint, expecting: NodeID?, [UInt8])
     case reply(token: UInt64, [UInt8])
     case answer(token: UInt64, OwnerResponse)
@@ -93,6 +95,10 @@ public enum GossipEvent: Hashable, Sendable, CustomStringConvertible {
     case died(NodeID)
     case returned(NodeID)
     case left(NodeID)
+    /// A short-lived member has been gone for so long that it is no longer listed or retried.
+    case forgotten(NodeID)
+    /// A member responds at the address of its beacons, but not at the one that it advertises.
+    case misaddressed(NodeID, advertised: Endpoint, found: Endpoint)
     /// A node presented itself and was rejected as a member.
     case refused(NodeID, TrustError)
     /// A member's certificate has expired or will expire within 30 days.
@@ -113,6 +119,10 @@ public enum GossipEvent: Hashable, Sendable, CustomStringConvertible {
         case .died(let node): "\(node) is down"
         case .returned(let node): "\(node) is up again"
         case .left(let node): "\(node) left"
+        case .forgotten(let node): "forgot \(node), which was a member only briefly"
+        case .misaddressed(let node, let advertised, let found):
+            "\(node) responds at \(found), but not at its advertised address \(advertised); "
+                + "check cluster.advertise on that node"
         case .refused(let node, let refusal): "\(node) was rejected: \(refusal)"
         case .expires(let node, let date): "the certificate of \(node) expires on \(TrustError.day(date))"
         case .alarm(let what): "ALARM: \(what)"

@@ -6,6 +6,8 @@ extension ClusterView {
     /// The grace period, in seconds, in which a node that used a multi-use invitation just before its
     /// deadline can contact other members.
     private static let acquaintance = 3600.0
+    /// An unknown member counts as dead from the start if the sender of its record has missed it for this long.
+    private static let certainAbsence = Duration.seconds(60)
 
     func isAdmitted(_ position: Int) -> Bool { isAdmitted(members[position]) }
 
@@ -17,13 +19,21 @@ extension ClusterView {
     /// - Parameters:
     ///   - spreads: whether to broadcast the record.
     ///   - isMet: the record came directly from its node, so other members may not know it yet.
+    ///   - history: the sender's history of the member, which applies if this node does not know the member.
     /// - Returns: whether the record contained anything new.
     @discardableResult
-    mutating func learn(_ shown: CertifiedMemberRecord, spreads: Bool = true, isMet: Bool = false) -> Bool {
+    mutating func learn(
+        _ shown: CertifiedMemberRecord, spreads: Bool = true, isMet: Bool = false,
+        history: MemberHistory? = nil
+    ) -> Bool {
         let record = shown.record
         guard record.node != own.id else { return false }
         let tag = own.credentials.secret.tag(of: record.node)
         let known = position(of: tag)
+        if known == nil, !isMet, former.hasForgotten(tag, at: record.incarnation) {
+            former.noteOffer(of: tag, now: now)
+            return false
+        }
         var certifiedRecord = withLatestCertificate(shown, of: known)
         let admission: Trust.Admission
         do throws(TrustError) {
@@ -31,8 +41,8 @@ extension ClusterView {
             if let known, record.incarnation <= members[known].certifiedRecord.record.incarnation {
                 return renew(certifiedRecord.certificate, of: known)
             }
-            guard known != nil || members.count < configuration.memberLimit else {
-                throw .malformed("the cluster is at its limit of \(members.count) members")
+            guard known != nil || memberCount < configuration.memberLimit else {
+                throw .malformed("the cluster is at its limit of \(memberCount) members")
             }
             admission = try trust.admit(certifiedRecord.certificate, key: record.node, now: trusted).get()
             let isGenuine =
@@ -69,11 +79,9 @@ extension ClusterView {
                 report(.returned(record.node))
             }
         } else {
-            add(
-                Member(
-                    tag: tag, certifiedRecord: certifiedRecord, admission: admission,
-                    from: configuration.endpoints))
-            guard !record.isLeaving else { return false }
+            guard addMember(certifiedRecord, as: tag, admission, history: history, isMet: isMet) else {
+                return false
+            }
             report(.joined(record.node))
             if let expires = admission.expires, trusted.addingTimeInterval(30 * 86_400) > expires {
                 report(.expires(record.node, expires))
@@ -85,6 +93,24 @@ extension ClusterView {
                 isFirstHand: isMet)
         }
         return true
+    }
+
+    /// - Returns: whether the new member counts as reachable.
+    private mutating func addMember(
+        _ certifiedRecord: CertifiedMemberRecord, as tag: NodeTag, _ admission: Trust.Admission,
+        history: MemberHistory?, isMet: Bool
+    ) -> Bool {
+        let entry = former.remove(tag)
+        var member = Member(
+            tag: tag, certifiedRecord: certifiedRecord, admission: admission,
+            history: history ?? MemberHistory(presence: entry?.presence ?? .zero, now: now),
+            from: configuration.endpoints)
+        // Otherwise a new node would have to probe and suspect every member that has ever gone.
+        if member.isReached, member.history.absence(now: now) >= Self.certainAbsence { member.status = .dead }
+        // The member then signs a newer record, which the other nodes that have forgotten it accept.
+        member.wasDeclaredDead = isMet && entry?.isForgotten == true
+        add(member)
+        return member.isReached
     }
 
     /// Returns the record with the node's latest certificate, if a later one is known than the node presents.
@@ -197,7 +223,7 @@ extension ClusterView {
             hasUnsavedChanges = true
             report(.alarm("rejected a revocation list: \(TrustError.retiredList)"))
         }
-        for position in members.indices {
+        for position in known {
             let member = members[position]
             guard
                 case .failure(.retiredRoot) = trust.admit(
@@ -211,9 +237,13 @@ extension ClusterView {
     }
 
     /// The members whose certificates stay valid if the root key is rotated now.
-    var carried: CarriedMembers {
-        let certificates = (members.map(\.certifiedRecord) + [own.certifiedRecord]).compactMap(\.certificate)
-        return trust.carrying(Dictionary(certificates.map { ($0.node, $0.serial) }) { $1 })
+    package var carried: CarriedMembers {
+        let records = known.map { members[$0].certifiedRecord } + [own.certifiedRecord]
+        // A former member of an earlier generation is either among the last carried members, or retired.
+        let serials =
+            former.all.filter { $0.generation == checkedGeneration }.map { ($0.node, $0.serial) }
+            + records.compactMap(\.certificate).map { ($0.node, $0.serial) }
+        return trust.carrying(Dictionary(serials) { $1 })
     }
 
     /// Applies a new static member list and excludes the members that are no longer on it.
@@ -257,7 +287,7 @@ extension ClusterView {
         // late must therefore be known to other members, which forward its record.
         if let deadline = certifiedRecord.certificate?.serial.sharedUntil,
             now > deadline.addingTimeInterval(Self.acquaintance),
-            position(of: record.node) == nil
+            position(of: record.node) == nil, former[own.credentials.secret.tag(of: record.node)] == nil
         {
             return .failure(.joinedTooLate(deadline))
         }

@@ -43,7 +43,7 @@ extension ClusterView {
     /// Returns whether a member is in another zone and has been down for a long time. Such a member is
     /// retried rarely while other zones are reachable, because it rejoins by itself when it returns.
     func isLeftToOthers(_ position: Int) -> Bool {
-        !isNear(position) && members[position].gone.map { now - $0 > .seconds(600) } ?? false
+        !isNear(position) && members[position].history.absence(now: now) > .seconds(600)
     }
 
     /// Picks one reachable member from each other zone, in random order.
@@ -59,6 +59,7 @@ extension ClusterView {
 
     mutating func noteRoundTrip(_ span: Duration, to position: Int) {
         self[position].proximity.sample(span)
+        self[position].hasAnsweredAtEndpoint = true
         if !isNear(position) { zoneRoundTrips[members[position].admission.zone] = span }
     }
 

@@ -2,8 +2,8 @@ import struct FoundationEssentials.Date
 
 /// The state shared by the gossip components: the members, the links to them, and the current time.
 ///
-/// A member's position is its index in order of discovery and never changes. No code iterates in hash table
-/// order, so a run is reproducible from its seed.
+/// A member's position is its index in `members`. It never changes, but a new member may take the position of a
+/// forgotten one. No code iterates in hash table order, so a run is reproducible from its seed.
 package struct ClusterView: Sendable {
     /// A member became reachable, or became unreachable because it died, left or was excluded.
     struct Change {
@@ -24,6 +24,8 @@ package struct ClusterView: Sendable {
     package var trust: Trust
     package private(set) var members: [Member] = []
     private var positions: [NodeTag: Int] = [:]
+    private var vacancies: [Int] = []
+    var former = FormerMembers()
     /// The positions of the alive or suspected members, and of only the suspected ones, in ascending order.
     private(set) var reached: [Int] = []
     private(set) var suspects: [Int] = []
@@ -93,10 +95,25 @@ package struct ClusterView: Sendable {
         position(of: node).map { members[$0].certifiedRecord }
     }
 
+    var memberCount: Int { positions.count }
+
+    /// The positions of all members, without the vacant ones.
+    var known: [Int] { members.indices.filter { !members[$0].isVacant } }
+
     mutating func add(_ member: Member) {
-        members.append(member)
-        positions[member.tag] = members.count - 1
-        set(member.status, of: members.count - 1)
+        let position = vacancies.popLast() ?? members.count
+        if position == members.count { members.append(member) } else { members[position] = member }
+        positions[member.tag] = position
+        set(member.status, of: position)
+    }
+
+    /// Removes an unreachable member.
+    mutating func vacate(_ position: Int) {
+        set(.left, of: position)
+        members[position].isVacant = true
+        members[position].inventory = MemberInventory(epoch: 0)
+        positions[members[position].tag] = nil
+        vacancies.append(position)
     }
 
     /// Changes a member's status. Components with per-member state learn of the change through `drainChanges`.
@@ -110,12 +127,19 @@ package struct ClusterView: Sendable {
         suspects.set(position, isIn: status == .suspect)
         let isReached = members[position].isReached
         members[position].gone = isReached ? nil : members[position].gone ?? now
+        members[position].history.set(isReached: isReached, now: now)
+        if !isReached {
+            members[position].hasAnsweredAtEndpoint = false
+            members[position].locate(at: nil, from: configuration.endpoints)
+        }
         let isNear = isNear(position)
         near.set(position, isIn: isReached && isNear)
         far.set(position, isIn: isReached && !isNear)
         hasOtherZones = hasOtherZones || !isNear
         if reached.set(position, isIn: isReached) {
             changes.append(Change(position: position, isReached: isReached))
+            // The saved history must tell which members were reachable last.
+            hasUnsavedChanges = true
         }
     }
 

@@ -12,12 +12,24 @@ package struct Member: Sendable {
     package internal(set) var certifiedRecord: CertifiedMemberRecord
     /// The address at which this node reaches the member.
     private(set) var endpoint: Endpoint
+    /// The source of the member's beacon, if that is not an advertised address and the advertised one has not worked
+    /// since.
+    private(set) var foundAt: Endpoint?
+    /// Whether the member has answered a ping at `endpoint` since it became reachable.
+    var hasAnsweredAtEndpoint = false
+    /// Whether the member has answered at the address of a seed.
+    var hasAnsweredAsSeed = false
     var admission: Trust.Admission
     /// At least the record's incarnation; higher if a newer record is known to exist but has not arrived.
     package var incarnation: Incarnation
     package var status = MemberView.State.alive
     /// The time at which the member became unreachable, or nil while it is reachable.
     var gone: GossipTime?
+    var history: MemberHistory
+    /// The time of the last attempt to contact the member while it was dead.
+    var lastRetry: GossipTime?
+    /// Whether the member was forgotten. Its position then has the status `left` until a new member takes it.
+    var isVacant = false
     var suspicion: Suspicion?
     /// Whether this node declared the member dead during this boot and has received neither a message nor a
     /// new record from it since.
@@ -44,9 +56,10 @@ package struct Member: Sendable {
     /// - Parameter locations: this node's own addresses.
     init(
         tag: NodeTag, certifiedRecord: CertifiedMemberRecord, admission: Trust.Admission,
-        from locations: [Endpoint]
+        history: MemberHistory, from locations: [Endpoint]
     ) {
         self.tag = tag
+        self.history = history
         self.certifiedRecord = certifiedRecord
         endpoint = certifiedRecord.record.endpoint(from: locations)
         self.admission = admission
@@ -61,6 +74,7 @@ package struct Member: Sendable {
         _ certifiedRecord: CertifiedMemberRecord, _ admission: Trust.Admission, from locations: [Endpoint]
     ) {
         let record = certifiedRecord.record
+        if record.endpoints != self.certifiedRecord.record.endpoints { foundAt = nil }
         (self.certifiedRecord, self.admission) = (certifiedRecord, admission)
         selectEndpoint(from: locations)
         incarnation = max(incarnation, record.incarnation)
@@ -73,7 +87,14 @@ package struct Member: Sendable {
 
     /// Reselects the member's endpoint from its addresses.
     mutating func selectEndpoint(from locations: [Endpoint]) {
-        endpoint = certifiedRecord.record.endpoint(from: locations)
+        let selected = foundAt ?? certifiedRecord.record.endpoint(from: locations)
+        if selected != endpoint { (endpoint, hasAnsweredAtEndpoint) = (selected, false) }
+    }
+
+    /// - Parameter found: the address to use instead of the advertised one, or nil to return to that.
+    mutating func locate(at found: Endpoint?, from locations: [Endpoint]) {
+        foundAt = found
+        selectEndpoint(from: locations)
     }
 
     var node: NodeID { certifiedRecord.record.node }

@@ -1,5 +1,7 @@
 import Support
 
+import struct FoundationEssentials.Date
+
 /// Runs membership syncs over TCP, in which two nodes exchange their records and compare their member lists
 /// (Sources/Gossip/wire-formats.md).
 ///
@@ -10,7 +12,10 @@ struct MembershipSync: Sendable {
         let seed: GossipConfiguration.Seed
         var next: GossipTime
         var failures = 0
-        var isMet = false
+        /// The node that has answered at the seed's address.
+        var met: NodeID?
+
+        var isMet: Bool { met != nil }
     }
 
     /// The maximum number of records in a reply for them to be rebroadcast by datagram. Larger batches, as
@@ -27,6 +32,8 @@ struct MembershipSync: Sendable {
     /// The minimum interval between syncs with a member that knows more, since it may know records that this
     /// node rejects.
     private static let newsPause = Duration.seconds(10)
+    /// While a node reaches no member, it tries each seed at `retryInterval` this many times, or for about an hour.
+    private static let eagerSeedAttempts = 360
 
     private var seeds: [Seed]
     private var nextSync: GossipTime
@@ -38,29 +45,20 @@ struct MembershipSync: Sendable {
     private var wasBehind = false
     /// The number of members to sync with in the next round.
     private var width = 1
-    /// The time of the next attempt to contact a dead member.
-    private var nextRetry: GossipTime
+    private var retries: RetrySchedule
 
     init(_ configuration: GossipConfiguration, now: GossipTime) {
         seeds = configuration.seeds.map { Seed(seed: $0, next: now) }
         nextSync = now + .seconds(2)
         nextFar = now + configuration.farExchangeInterval
-        nextRetry = now + configuration.retryInterval
+        retries = RetrySchedule(now: now)
     }
 
     var nextWake: GossipTime {
-        seeds.lazy.filter { !$0.isMet }.map(\.next).reduce(min(nextSync, nextRetry), min)
+        seeds.lazy.filter { !$0.isMet }.map(\.next).reduce(min(nextSync, retries.nextWake), min)
     }
 
     // MARK: choosing sync partners
-
-    /// Adds previously known members as seeds, because the configured seeds may no longer exist.
-    mutating func addSeeds(_ members: [Member], now: GossipTime) {
-        let known = Set(seeds.map(\.seed.endpoint))
-        for member in members where !known.contains(member.endpoint) && seeds.count < 64 {
-            seeds.append(Seed(seed: .init(endpoint: member.endpoint, node: member.node), next: now))
-        }
-    }
 
     /// Replaces the configured seeds.
     mutating func replaceSeeds(
@@ -78,7 +76,17 @@ struct MembershipSync: Sendable {
         for index in seeds.indices where !seeds[index].isMet {
             seeds[index] = Seed(seed: seeds[index].seed, next: now)
         }
-        nextRetry = now
+        retries = RetrySchedule(now: now)
+    }
+
+    /// Contacts the seeds again whose node has left. Such a node may return without knowing this one.
+    mutating func retryLeftSeeds(_ cluster: ClusterView) {
+        for index in seeds.indices {
+            guard let position = seeds[index].met.flatMap(cluster.position(of:)),
+                cluster[position].status == .left, cluster.isAdmitted(position)
+            else { continue }
+            seeds[index] = Seed(seed: seeds[index].seed, next: cluster.now, failures: Self.eagerSeedAttempts)
+        }
     }
 
     /// Schedules immediate syncs to spread a new revocation list.
@@ -90,7 +98,7 @@ struct MembershipSync: Sendable {
             let seed = seeds[index].seed
             seeds[index].next = .distantFuture
             if cluster.configuration.endpoints.contains(seed.endpoint) || seed.node == cluster.own.id {
-                seeds[index].isMet = true
+                seeds[index].met = cluster.own.id
             } else {
                 startSync(seed.node, at: seed.endpoint, &cluster)
             }
@@ -104,15 +112,12 @@ struct MembershipSync: Sendable {
             for position in cluster.pick(width, among: group(&cluster)) { startSync(position, &cluster) }
             (width, wasBehind) = (1, false)
         }
-        if cluster.now >= nextRetry {
-            let interval = cluster.configuration.retryInterval
-            nextRetry = cluster.now + interval * Double.random(in: 0.5..<1.5, using: &cluster.random)
-            // Retry dead remote members rarely: they rejoin by themselves, and retries use the WAN.
-            let isRare = !cluster.far.isEmpty && Int.random(in: 0..<6, using: &cluster.random) > 0
-            let dead = cluster.members.indices.filter {
-                cluster[$0].status == .dead && !(isRare && cluster.isLeftToOthers($0))
-            }
-            if let position = dead.randomElement(using: &cluster.random) {
+        for position in retries.due(&cluster) {
+            let endpoint = cluster[position].endpoint
+            // An attempt to reach a seed at this address may be in progress.
+            if !seeds.contains(where: {
+                !$0.isMet && $0.seed.endpoint == endpoint && $0.next == .distantFuture
+            }) {
                 startSync(position, &cluster)
             }
         }
@@ -136,9 +141,13 @@ struct MembershipSync: Sendable {
     }
 
     /// - Parameter node: the node expected at the endpoint, or nil to accept any member.
-    func startSync(_ node: NodeID?, at endpoint: Endpoint, _ cluster: inout ClusterView) {
+    func startSync(
+        _ node: NodeID?, at endpoint: Endpoint, for purpose: PendingExchanges.Purpose? = nil,
+        _ cluster: inout ClusterView
+    ) {
         let request = MembershipSyncRequest.encode(cluster)
-        cluster.exchange(request, for: .membershipSync(at: endpoint), at: endpoint, expecting: node)
+        cluster.exchange(
+            request, for: purpose ?? .membershipSync(at: endpoint), at: endpoint, expecting: node)
     }
 
     /// Handles the sync request of an authenticated node.
@@ -168,36 +177,38 @@ struct MembershipSync: Sendable {
             cluster[position].metForNews = cluster.now
             startSync(record.node, at: record.endpoint(from: cluster.configuration.endpoints), &cluster)
         }
-        var certifiedRecords = certifiedRecords(besides: position, unknownTo: request, cluster)
+        var entries = entries(besides: position, unknownTo: request, cluster)
         // Return the requester's own record if it must supersede it, after losing its disk or restoring an
         // old backup. This also delivers a certificate that the root has issued to it in the meantime.
         if let earlier, record.incarnation(above: earlier.record) != nil {
-            certifiedRecords.append(earlier)
+            entries.append((earlier, nil))
         } else if let renewed = cluster.renewedRecord(
             of: position, showing: request.certifiedRecord.certificate)
         {
-            certifiedRecords.append(renewed)
+            entries.append((renewed, nil))
         }
         return MembershipSyncReply(
             certifiedRecord: cluster.own.certifiedRecord, revocations: cluster.trust.revocations,
-            certifiedRecords: certifiedRecords)
+            entries: entries)
     }
 
     /// Returns the records that the requester lacks or has in an older version.
-    private func certifiedRecords(
+    private func entries(
         besides position: Int, unknownTo request: MembershipSyncRequest, _ cluster: ClusterView
-    ) -> [CertifiedMemberRecord] {
+    ) -> [MembershipSyncReply.Entry] {
+        var entries: [MembershipSyncReply.Entry] = []
         var size = 0
-        return cluster.members.indices.lazy
-            .filter { other in
-                let known = request.known[cluster.members[other].tag] ?? Incarnation(boot: 0)
-                return other != position && known < cluster.members[other].certifiedRecord.record.incarnation
-            }
-            .map { cluster.members[$0].certifiedRecord }
-            .prefix { certifiedRecord in
-                size += certifiedRecord.encodedByteCount
-                return size <= Self.recordsByteLimit
-            }
+        // Reachable members come first, in case the records do not all fit.
+        for other in cluster.reached + cluster.known.filter({ !cluster[$0].isReached })
+        where other != position {
+            let certifiedRecord = cluster[other].certifiedRecord
+            let known = request.known[cluster[other].tag] ?? Incarnation(boot: 0)
+            guard known < certifiedRecord.record.incarnation else { continue }
+            size += certifiedRecord.encodedByteCount
+            guard size <= Self.recordsByteLimit else { break }
+            entries.append((certifiedRecord, cluster[other].history))
+        }
+        return entries
     }
 
     /// Returns whether another node knows members or newer records that this node does not, including this
@@ -209,30 +220,41 @@ struct MembershipSync: Sendable {
                 tag == cluster.own.tag
                 ? cluster.own.record : cluster.position(of: tag).map { cluster[$0].certifiedRecord.record }
             return record?.incarnation ?? Incarnation(boot: 0) < incarnation
+                && !cluster.former.hasForgotten(tag, at: incarnation)
         }
     }
 
     /// Handles the result of a sync started by `startSync`.
+    /// - Returns: the node that has answered, or nil if the sync failed.
+    @discardableResult
     mutating func finish(
         at endpoint: Endpoint, _ result: Result<(NodeID, [UInt8]), ExchangeFailure>,
         _ cluster: inout ClusterView
-    ) {
+    ) -> NodeID? {
         do throws(ExchangeFailure) {
             let (node, bytes) = try result.get()
             try mergeResponse(bytes, from: node, &cluster)
             for index in seeds.indices where seeds[index].seed.endpoint == endpoint {
-                seeds[index].isMet = true
+                seeds[index].met = node
+                guard let position = cluster.position(of: node) else { continue }
+                cluster[position].hasAnsweredAsSeed = true
+                // After a restart without DNS, nothing else would show that this member is a seed.
+                if !cluster.configuration.namedSeedPorts.isEmpty { cluster[position].history.markLongLived() }
             }
+            return node
         } catch {
             for index in seeds.indices where seeds[index].seed.endpoint == endpoint && !seeds[index].isMet {
                 seeds[index].failures += 1
-                let pause = Backoff(initial: .seconds(1), maximum: .seconds(60))
+                let isEager = cluster.reached.isEmpty && seeds[index].failures < Self.eagerSeedAttempts
+                let longest = isEager ? cluster.configuration.retryInterval : .seconds(60)
+                let pause = Backoff(initial: .seconds(1), maximum: longest)
                     .delay(doublings: seeds[index].failures - 1)
                 seeds[index].next =
                     cluster.now + pause * Double.random(in: 0.75..<1.25, using: &cluster.random)
                 // Log only the first failure; retries continue.
                 if seeds[index].failures == 1 { cluster.report(.seedFailed(endpoint, error.reason)) }
             }
+            return nil
         }
     }
 
@@ -241,7 +263,8 @@ struct MembershipSync: Sendable {
     ) throws(ExchangeFailure) {
         let reply: MembershipSyncReply
         do throws(WireError) {
-            reply = try MembershipSyncReply(parsing: bytes, memberLimit: cluster.configuration.memberLimit)
+            reply = try MembershipSyncReply(
+                parsing: bytes, memberLimit: cluster.configuration.memberLimit, now: cluster.now)
             guard reply.certifiedRecord.record.node == node else {
                 throw .malformed("the peer sent another node's membership record as its own")
             }
@@ -259,12 +282,12 @@ struct MembershipSync: Sendable {
             if !record.isLeaving { cluster.revive(position) }
         }
         var hasNews = false
-        for certifiedRecord in reply.certifiedRecords {
+        for (certifiedRecord, history) in reply.entries {
             if certifiedRecord.record.node == cluster.own.id {
                 recall(certifiedRecord, &cluster)
             } else {
-                let spreads = reply.certifiedRecords.count <= Self.newsLimit
-                hasNews = cluster.learn(certifiedRecord, spreads: spreads) || hasNews
+                let spreads = reply.entries.count <= Self.newsLimit
+                hasNews = cluster.learn(certifiedRecord, spreads: spreads, history: history) || hasNews
             }
         }
         // A node that was behind syncs again soon.
@@ -273,6 +296,13 @@ struct MembershipSync: Sendable {
 
     /// Records that a member is alive and has authenticated over TCP with the key of this record.
     private func recordSync(with position: Int, _ record: MemberRecord, _ cluster: inout ClusterView) {
+        // This node has missed most of the life of a member that had joined long before their first sync.
+        if cluster[position].lastHeard == nil,
+            let joined = cluster[position].certifiedRecord.certificate?.joined,
+            .seconds(cluster.trusted.timeIntervalSince(joined)) >= MemberHistory.longLife
+        {
+            cluster[position].history.isIncomplete = true
+        }
         cluster[position].lastHeard = cluster.now
         switch cluster[position].keyUse.check(record, now: cluster.now) {
         case .oneMachine: break

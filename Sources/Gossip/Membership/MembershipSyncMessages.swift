@@ -24,10 +24,15 @@ struct MembershipSyncRequest {
         writer.write(ExchangeKind.membershipSync.rawValue)
         cluster.own.certifiedRecord.write(to: &writer)
         writer.writeBlock(cluster.trust.revocations?.encoded ?? [])
-        writer.writeNumber(cluster.members.count)
-        for position in cluster.members.indices {
-            writer.write(cluster[position].tag.rawValue)
-            writer.write(cluster[position].certifiedRecord.record.incarnation.rawValue)
+        let members = cluster.known.map {
+            (tag: cluster[$0].tag, incarnation: cluster[$0].certifiedRecord.record.incarnation)
+        }
+        let known = (members + cluster.former.listed(now: cluster.now)).prefix(
+            cluster.configuration.memberLimit)
+        writer.writeNumber(known.count)
+        for (tag, incarnation) in known {
+            writer.write(tag.rawValue)
+            writer.write(incarnation.rawValue)
         }
         return writer.bytes
     }
@@ -36,42 +41,42 @@ struct MembershipSyncRequest {
 /// A membership sync reply: the responder's own record, and the records that the requester lacks or has in an
 /// older version.
 struct MembershipSyncReply {
+    /// A record, and the responder's history of that member. Releases up to 0.5.0 send no histories.
+    typealias Entry = (certifiedRecord: CertifiedMemberRecord, history: MemberHistory?)
+
     let certifiedRecord: CertifiedMemberRecord
     let revocations: RevocationList?
-    let certifiedRecords: [CertifiedMemberRecord]
+    let entries: [Entry]
 
-    init(
-        certifiedRecord: CertifiedMemberRecord, revocations: RevocationList? = nil,
-        certifiedRecords: [CertifiedMemberRecord] = []
-    ) {
-        (self.certifiedRecord, self.revocations, self.certifiedRecords) = (
-            certifiedRecord, revocations, certifiedRecords
-        )
+    init(certifiedRecord: CertifiedMemberRecord, revocations: RevocationList? = nil, entries: [Entry] = []) {
+        (self.certifiedRecord, self.revocations, self.entries) = (certifiedRecord, revocations, entries)
     }
 
-    init(parsing bytes: [UInt8], memberLimit: Int) throws(WireError) {
+    init(parsing bytes: [UInt8], memberLimit: Int, now: GossipTime) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.read() == ExchangeKind.membershipSyncReply.rawValue else {
             throw .malformed("not a membership sync response")
         }
         certifiedRecord = try CertifiedMemberRecord(from: &reader)
         revocations = try RevocationList.readBlock(from: &reader)
-        var certifiedRecords: [CertifiedMemberRecord] = []
+        var records: [CertifiedMemberRecord?] = []
         for _ in 0..<(try reader.readCount(limit: memberLimit)) {
-            if let certifiedRecord = try CertifiedMemberRecord.readable(from: &reader) {
-                certifiedRecords.append(certifiedRecord)
-            }
+            records.append(try CertifiedMemberRecord.readable(from: &reader))
         }
-        self.certifiedRecords = certifiedRecords
+        let histories = MemberHistory.readList(from: &reader, count: records.count, now: now)
+        entries = records.indices.compactMap { index in records[index].map { ($0, histories?[index]) } }
     }
 
-    var encoded: [UInt8] {
+    func encoded(now: GossipTime) -> [UInt8] {
         var writer = WireWriter()
         writer.write(ExchangeKind.membershipSyncReply.rawValue)
         certifiedRecord.write(to: &writer)
         writer.writeBlock(revocations?.encoded ?? [])
-        writer.writeNumber(certifiedRecords.count)
-        for certifiedRecord in certifiedRecords { certifiedRecord.write(to: &writer) }
+        writer.writeNumber(entries.count)
+        for entry in entries { entry.certifiedRecord.write(to: &writer) }
+        if !entries.isEmpty {
+            MemberHistory.write(entries.map { $0.history ?? MemberHistory(now: now) }, to: &writer, now: now)
+        }
         return writer.bytes
     }
 }

@@ -2,6 +2,10 @@
 struct PendingExchanges: Sendable {
     enum Purpose: Sendable {
         case membershipSync(at: Endpoint)
+        /// A membership sync with the sender of a beacon.
+        case beacon(at: Endpoint)
+        /// A membership sync at the advertised address of a member that a beacon has located elsewhere.
+        case addressCheck(of: NodeID, at: Endpoint)
         /// A page of a member's inventory.
         case page(of: Int)
         /// A batch in a member's tunnel.

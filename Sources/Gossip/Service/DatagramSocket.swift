@@ -35,9 +35,15 @@ package final class DatagramSocket: Sendable {
     package static func bind(
         host: String, port: Int, loop: any EventLoop, inbox: Inbox
     ) async throws -> DatagramSocket {
-        let address = try SocketAddress.makeAddressResolvingHost(host, port: port)
+        try await bind(to: .makeAddressResolvingHost(host, port: port), loop: loop, inbox: inbox)
+    }
+
+    /// - Parameter isShared: other nodes on this machine may bind the same broadcast address.
+    static func bind(
+        to address: SocketAddress, isShared: Bool = false, loop: any EventLoop, inbox: Inbox
+    ) async throws -> DatagramSocket {
         let isIPv6 = address.protocol == .inet6
-        let bound = try open(address, isIPv6: isIPv6)
+        let bound = try open(address, options: isShared ? [SO_REUSEADDR] : [])
         let descriptor = fcntl(bound, F_DUPFD_CLOEXEC, 0)
         guard descriptor >= 0, let port = localPort(of: bound) else {
             let error = IOError(errnoCode: errno, reason: "duplicating a socket descriptor")
@@ -66,7 +72,10 @@ package final class DatagramSocket: Sendable {
         }
     }
 
-    private static func open(_ address: SocketAddress, isIPv6: Bool) throws -> CInt {
+    /// Returns the descriptor of a bound, non-blocking socket.
+    /// - Parameter options: the socket-level options to turn on.
+    static func open(_ address: SocketAddress, options: [CInt]) throws -> CInt {
+        let isIPv6 = address.protocol == .inet6
         let type = CInt(SOCK_DGRAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue) | CInt(SOCK_NONBLOCK.rawValue)
         let descriptor = socket(isIPv6 ? AF_INET6 : AF_INET, type, 0)
         guard descriptor >= 0 else { throw IOError(errnoCode: errno, reason: "socket") }
@@ -78,6 +87,7 @@ package final class DatagramSocket: Sendable {
         // dropped. IPv6 routers never fragment, and IPv6 always carries 1,232 bytes.
         set(Int(IPPROTO_IP), IP_MTU_DISCOVER, Int(IP_PMTUDISC_PROBE))
         if isIPv6 { set(Int(IPPROTO_IPV6), IPV6_V6ONLY, 0) }
+        for option in options { set(Int(SOL_SOCKET), option, 1) }
         let result = address.withSockAddr { Glibc.bind(descriptor, $0, socklen_t($1)) }
         guard result == 0 else {
             let error = IOError(errnoCode: errno, reason: "bind \(address)")
@@ -101,7 +111,11 @@ package final class DatagramSocket: Sendable {
     /// - Returns: whether the system accepted the datagram.
     package func send(_ bytes: [UInt8], to endpoint: Endpoint) -> Bool {
         guard let address = endpoint.socketAddress(isIPv6: isIPv6) else { return false }
-        return address.withSockAddr { pointer, count in
+        return Self.send(bytes, to: address, from: descriptor)
+    }
+
+    static func send(_ bytes: [UInt8], to address: SocketAddress, from descriptor: CInt) -> Bool {
+        address.withSockAddr { pointer, count in
             sendto(
                 descriptor, bytes, bytes.count, Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL),
                 pointer, socklen_t(count)) == bytes.count

@@ -22,12 +22,13 @@ final class GossipEventReporter: Sendable {
         refusals.withLock { $0.note(event) }
         switch event {
         case .alarm: logger.critical("\(event)")
-        case .refused, .expires: warn(of: event, at: now)
+        case .refused, .expires, .misaddressed: warn(of: event, at: now)
         case .seedFailed: logger.warning("\(event)")
         case .died(let node), .joined(let node), .left(let node), .returned(let node), .roles(let node, _):
             let member = members().first { $0.node == node }
             logger.notice("\(event)", metadata: member.map(Self.names(of:)) ?? [:])
         case .revoked, .certified: logger.notice("\(event)")
+        case .forgotten: logger.info("\(event)")
         case .suspected, .inventoryChanged: logger.debug("\(event)")
         }
         for handler in handlers.withLock({ $0 }) { handler(event) }

@@ -10,6 +10,9 @@ public final class GossipService: Sendable {
     private let state: NIOLoopBound<Running>
     private let loop: any EventLoop
     private let socket: DatagramSocket
+    private let beacons: BeaconSocket?
+    /// Receives beacons if `socket` is bound to one address.
+    private let beaconListener: DatagramSocket?
     private let snapshot: Mutex<Snapshot>
     private let events: GossipEventReporter
     /// The endpoints that reject this node as a member, with their reasons.
@@ -20,6 +23,7 @@ public final class GossipService: Sendable {
     /// The state published to other threads.
     private struct Snapshot: Sendable {
         var members: [MemberView] = []
+        var soleNeighbor: NodeID?
         var counters = GossipCounters()
         var inventoryCount = 0
         var revocationNumber: UInt64 = 0
@@ -56,12 +60,13 @@ public final class GossipService: Sendable {
     }
 
     private init(
-        core: GossipCore, rng: GossipRandom, socket: DatagramSocket, file: GossipStateFile,
-        credentials: ClusterCredentials, logger: Logger
+        core: GossipCore, rng: GossipRandom, socket: DatagramSocket, beacons: BeaconSocket?,
+        beaconListener: DatagramSocket?, file: GossipStateFile, credentials: ClusterCredentials,
+        logger: Logger
     ) {
         loop = socket.channel.eventLoop
         state = NIOLoopBound(Running(core: core, rng: rng), eventLoop: socket.channel.eventLoop)
-        self.socket = socket
+        (self.socket, self.beacons, self.beaconListener) = (socket, beacons, beaconListener)
         self.file = file
         self.credentials = credentials
         events = GossipEventReporter(logger: logger)
@@ -72,10 +77,12 @@ public final class GossipService: Sendable {
     /// - Parameters:
     ///   - host: a numeric address to bind to.
     ///   - stateFile: the path of the persisted gossip state; created if missing.
+    ///   - beaconInterfaces: returns whether beacons may use the interface with a given name.
     /// - Throws: the system's error for the socket, or `NodeKeyError` for the state file.
     public static func bind(
         _ configuration: GossipConfiguration, credentials: ClusterCredentials, trust: Trust,
-        host: String, port: Int, stateFile: String, group: any EventLoopGroup, logger: Logger
+        host: String, port: Int, stateFile: String, group: any EventLoopGroup, logger: Logger,
+        beaconInterfaces: @escaping @Sendable (String) -> Bool = { _ in false }
     ) async throws -> GossipService {
         let file = GossipStateFile(path: stateFile, logger: logger)
         let kept = await file.read()
@@ -88,13 +95,22 @@ public final class GossipService: Sendable {
         let loop = group.next()
         let inbox = Inbox()
         let socket = try await DatagramSocket.bind(host: host, port: port, loop: loop, inbox: inbox)
+        let beacons = socket.channel.localAddress.flatMap(Endpoint.init).map {
+            BeaconSocket(bound: $0, usesInterface: beaconInterfaces)
+        }
+        let beaconListener: DatagramSocket?
+        do { beaconListener = try await beacons?.listen(loop: loop, inbox: inbox) } catch {
+            beaconListener = nil
+            logger.warning("failed to listen for the beacons of members whose address has changed: \(error)")
+        }
         let (service, first) = try await loop.submit {
             var rng = GossipRandom()
             let core = GossipCore(
                 configuration, credentials: credentials, trust: trust, state: kept ?? [], now: Self.now,
                 wall: Date(), rng: &rng)
             let service = GossipService(
-                core: core, rng: rng, socket: socket, file: file, credentials: credentials,
+                core: core, rng: rng, socket: socket, beacons: beacons, beaconListener: beaconListener,
+                file: file, credentials: credentials,
                 logger: logger)
             inbox.receiver.withLock {
                 $0 = Inbox.Receiver { [weak service] in service?.receive($0, from: $1) }
@@ -125,6 +141,9 @@ public final class GossipService: Sendable {
 
     /// The members as of at most a second ago, excluding those that have been gone for a long time.
     public var members: [MemberView] { snapshot.withLock { $0.members } }
+    /// The other member of this node's zone, reachable or not, if the zone has two members. Departed short-lived
+    /// members do not count against a long-lived one.
+    public var soleNeighbor: NodeID? { snapshot.withLock { $0.soleNeighbor } }
     public var counters: GossipCounters { snapshot.withLock { $0.counters } }
     /// The number of objects in this node's inventory.
     public var inventoryCount: Int { snapshot.withLock { $0.inventoryCount } }
@@ -300,6 +319,7 @@ public final class GossipService: Sendable {
             running.transport = nil
         }
         try? await socket.channel.close()
+        try? await beaconListener?.channel.close()
         await file.finish()
     }
 
@@ -346,6 +366,7 @@ public final class GossipService: Sendable {
         let members = running.core.shownMembers(now: now)
         snapshot.withLock {
             $0.members = members
+            $0.soleNeighbor = running.core.soleNeighbor(now: now)
             $0.inventoryCount = running.core.inventoryCount
             $0.revocationNumber = running.core.cluster.trust.revocations?.number ?? 0
             $0.revocationsIssued = running.core.cluster.trust.revocations?.issued
@@ -358,6 +379,7 @@ public final class GossipService: Sendable {
     private func perform(_ effect: GossipEffect, _ running: Running) {
         switch effect {
         case .send(let bytes, let endpoint): send(bytes, to: endpoint)
+        case .beacon(let beacon, let ports): send(beacon, to: ports, running)
         case .exchange(let token, let endpoint, let expecting, let bytes):
             guard let transport = running.transport else { return }
             Task {
@@ -403,6 +425,18 @@ public final class GossipService: Sendable {
             } else {
                 $0.counters.sendFailures += 1
             }
+        }
+    }
+
+    private func send(_ beacon: Beacon, to ports: [UInt16], _ running: Running) {
+        guard let beacons else { return }
+        let count = beacons.send(to: ports, preferring: running.core.ownRecord.endpoints) {
+            beacon.sealed(
+                from: $0, secret: credentials.secret, random: running.rng.bytes(Beacon.randomByteCount))
+        }
+        snapshot.withLock {
+            $0.counters.datagramsOut += UInt64(count)
+            $0.counters.bytesOut += UInt64(count * Beacon.byteCount)
         }
     }
 

@@ -62,7 +62,7 @@ struct ClusterAddressesTests {
         let seeds: [(address: String, node: NodeID?)] = [
             ("edge1.site.test:5000", nil), ("192.0.2.9:4891", nil),
         ]
-        var addresses = ClusterAddresses(try Self.settings(), seeds: seeds)
+        let addresses = ClusterAddresses(try Self.settings(), seeds: seeds)
         func known() -> [String] { addresses.known.map(\.endpoint.description) }
         #expect(known() == ["192.0.2.9:4891"])
         let found = ["2001:db8::1", "192.0.2.1"].compactMap { NetworkAddress($0) }

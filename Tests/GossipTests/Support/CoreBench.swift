@@ -29,6 +29,15 @@ struct CoreBench {
     private(set) var refusedBatches = 0
     /// Nodes that neither send nor receive.
     var silent: Set<Int> = []
+    /// Nodes that are switched off: they are silent, and are not woken.
+    var stopped: Set<Int> = [] { didSet { silent = silent.subtracting(oldValue).union(stopped) } }
+    /// The nodes that are not at the endpoint of their number.
+    var moved: [Int: Endpoint] = [:]
+    /// Whether beacons reach the other nodes.
+    var hasBroadcast = false
+    private(set) var beacons: [(from: Int, ports: [UInt16], bytes: [UInt8])] = []
+    /// The seconds by which the wall clock is ahead.
+    var clockError = 0.0
     /// What was sent and has not arrived.
     private var waiting: [Delivery] = []
 
@@ -78,7 +87,7 @@ struct CoreBench {
             number < rngs.count
             ? rngs[number] : GossipRandom(seed: [UInt8](repeating: UInt8(number), count: 32))
         var configuration = GossipConfiguration(
-            endpoints: [Self.endpoint(number)], seeds: seeds.map { .init(endpoint: $0) }, software: "test")
+            endpoints: [location(of: number)], seeds: seeds.map { .init(endpoint: $0) }, software: "test")
         shape(&configuration)
         let core = GossipCore(
             configuration, credentials: credentials, trust: cluster.trust(), state: state, now: now,
@@ -87,7 +96,7 @@ struct CoreBench {
         return core
     }
 
-    var wall: Date { cluster.start.addingTimeInterval(Double(now.nanoseconds) / 1e9) }
+    var wall: Date { cluster.start.addingTimeInterval(Double(now.nanoseconds) / 1e9 + clockError) }
 
     /// Gives an input and then everything that comes of it, in the order in which it was sent.
     mutating func give(_ input: GossipInput, to number: Int) {
@@ -119,9 +128,12 @@ struct CoreBench {
         for effect in effects { perform(effect, of: number) }
     }
 
+    private func location(of number: Int) -> Endpoint { moved[number] ?? Self.endpoint(number) }
+
     private func number(at endpoint: Endpoint) -> Int? {
+        if let number = moved.first(where: { $0.value == endpoint })?.key { return number }
         let number = Int(endpoint.address[2]) << 8 | Int(endpoint.address[3])
-        return cores.indices.contains(number) ? number : nil
+        return cores.indices.contains(number) && moved[number] == nil ? number : nil
     }
 
     private mutating func perform(_ effect: GossipEffect, of number: Int) {
@@ -132,7 +144,7 @@ struct CoreBench {
             guard let target, !silent.contains(number), !silent.contains(target), bytes.count <= widest,
                 !blockedUDP.contains([number, target])
             else { return }
-            give(.datagram(bytes, from: Self.endpoint(number)), to: target)
+            give(.datagram(bytes, from: location(of: number)), to: target)
         case .exchange(let token, let endpoint, let expecting, let bytes):
             exchangesTried[number, default: 0] += 1
             guard let target = self.number(at: endpoint), !silent.contains(number), !silent.contains(target),
@@ -146,6 +158,16 @@ struct CoreBench {
                 return give(.exchangeAnswer(token: token, .success((credentials[target].id, []))), to: number)
             }
             waiting.append(.request(bytes, from: number, token: token, to: target))
+        case .beacon(let beacon, let ports):
+            let (source, random) = (location(of: number), rngs[number].bytes(Beacon.randomByteCount))
+            let bytes = beacon.sealed(from: source, secret: credentials[number].secret, random: random)
+            beacons.append((number, ports, bytes))
+            guard hasBroadcast, !silent.contains(number) else { return }
+            for target in cores.indices where !silent.contains(target) {
+                if ports.contains(location(of: target).port) {
+                    give(.datagram(bytes, from: source), to: target)
+                }
+            }
         case .reply(let token, let bytes): replies[token] = bytes
         case .answer(let token, let answer): answers[token] = answer
         case .tried(let token, let span): connectivityProbes[token] = .some(span)
@@ -158,12 +180,20 @@ struct CoreBench {
     mutating func run(for span: Duration) {
         let end = now + span
         while true {
-            let next = cores.indices.map { ($0, cores[$0].nextWake) }.min { $0.1 < $1.1 }
+            let next = cores.indices.filter { !stopped.contains($0) }.map { ($0, cores[$0].nextWake) }.min {
+                $0.1 < $1.1
+            }
             guard let next, next.1 <= end else { break }
             now = max(now + .microseconds(10), next.1)
             give(.wake, to: next.0)
         }
         now = max(now, end)
+    }
+
+    /// Lets a long time pass at once, and then the next minute normally.
+    mutating func skip(_ span: Duration) {
+        now = now + span
+        run(for: .seconds(61))
     }
 
     /// Reaches into a core.
@@ -180,7 +210,7 @@ struct CoreBench {
     }
 
     mutating func forgetTraffic() {
-        sent = []
+        (sent, beacons) = ([], [])
         exchangeBytes = 0
         exchangesTried = [:]
     }

@@ -11,19 +11,17 @@ import Upstream
 package struct ClusterAddresses: Sendable {
     /// The interval between checks.
     private static let pause = Duration.seconds(10)
-    /// The interval between checks while no interface has an address.
+    /// The interval between checks while no interface has an address or no member is reachable.
     private static let shortPause = Duration.seconds(1)
 
     private let settings: ClusterSettings
     private let port: UInt16
     /// The seeds at startup.
     let initial: [(address: String, node: NodeID?)]
-    /// Shared by all copies of this value.
+    /// Like `names`, shared by all copies of this value.
     private let seeds: Watched<[(address: String, node: NodeID?)]>
     /// The last resolved addresses of each seed host name. A host can have several, both IPv4 and IPv6.
-    private var names: [String: [Endpoint]] = [:]
-    /// The host names whose failed resolution has already been logged.
-    private var missing: Set<String> = []
+    private let names = Watched<[String: [Endpoint]]>([:])
 
     package init(_ settings: ClusterSettings, seeds: [(address: String, node: NodeID?)] = []) {
         self.settings = settings
@@ -65,9 +63,17 @@ package struct ClusterAddresses: Sendable {
     /// The seeds with known addresses, one entry per address.
     package var known: [GossipConfiguration.Seed] {
         seeds.value.flatMap { seed in
-            let endpoints = Endpoint(parsing: seed.address).map { [$0] } ?? names[seed.address] ?? []
+            let endpoints = Endpoint(parsing: seed.address).map { [$0] } ?? names.value[seed.address] ?? []
             return endpoints.map { GossipConfiguration.Seed(endpoint: $0, node: seed.node) }
         }
+    }
+
+    private var named: [String] { seeds.value.map(\.address).filter { Endpoint(parsing: $0) == nil } }
+
+    /// The ports of the seeds that are given by host name.
+    var namedSeedPorts: [UInt16] {
+        named.compactMap { try? ListenAddress(parsing: $0) }.filter { $0.host != "localhost" }
+            .map { UInt16(clamping: $0.port) }
     }
 
     /// The addresses of the seeds that have a key.
@@ -76,23 +82,7 @@ package struct ClusterAddresses: Sendable {
     }
 
     /// Reports address changes to the gossip service until the task is cancelled.
-    package mutating func follow(_ gossip: GossipService, logger: Logger) async {
-        // The seeds may have been replaced since the gossip service was bound.
-        var told = (
-            own: gossip.certifiedRecord.record.endpoints,
-            seeds: seeds.value.elementsEqual(initial, by: ==) ? known : []
-        )
-        func tell(_ addresses: ClusterAddresses) {
-            let own = addresses.own(told: told.own)
-            let now = (own: own.isEmpty ? told.own : own, seeds: addresses.known)
-            guard now != told else { return }
-            if now.own != told.own {
-                logger.notice(
-                    "advertising this node at \(now.own.map(\.description).joined(separator: " and "))")
-            }
-            told = now
-            gossip.setAddresses(now.own, seeds: now.seeds)
-        }
+    package func follow(_ gossip: GossipService, logger: Logger) async {
         if own().isEmpty {
             let isNarrow = settings.listen.host == "0.0.0.0"
             let remedy = isNarrow ? "; set cluster.listen = \"[::]:\(port)\" to listen on IPv6 too" : ""
@@ -100,49 +90,80 @@ package struct ClusterAddresses: Sendable {
                 "no interface has an \(isNarrow ? "IPv4 " : "")address yet, so peers cannot reach this node\(remedy)"
             )
         }
+        // The seeds may have been replaced since the gossip service was bound.
+        let told = Watched(
+            (
+                own: gossip.certifiedRecord.record.endpoints,
+                seeds: seeds.value.elementsEqual(initial, by: ==) ? known : []
+            ))
+        @Sendable func tell() {
+            told.update { told in
+                let own = own(told: told.own)
+                let now = (own: own.isEmpty ? told.own : own, seeds: known)
+                guard now != told else { return }
+                if now.own != told.own {
+                    logger.notice(
+                        "advertising this node at \(now.own.map(\.description).joined(separator: " and "))")
+                }
+                told = now
+                gossip.setAddresses(now.own, seeds: now.seeds)
+            }
+        }
+        // Lookups run apart, so that a dead DNS server cannot keep a new address from being advertised.
+        async let resolving: Void = resolveSeeds(gossip, logger: logger, onChange: tell)
+        while !Task.isCancelled {
+            let current = seeds.value
+            tell()
+            let members = gossip.members
+            let isCutOff = !members.isEmpty && !members.contains { $0.state == .alive }
+            await wait(isCutOff || own().isEmpty ? Self.shortPause : Self.pause, orForChangeOf: current)
+        }
+        await resolving
+    }
+
+    private func wait(_ pause: Duration, orForChangeOf current: [(address: String, node: NodeID?)]) async {
+        _ = try? await seeds.wait(within: pause) { !$0.elementsEqual(current, by: ==) }
+    }
+
+    /// Resolves the seeds' host names while no member is reachable, until the task is cancelled.
+    private func resolveSeeds(_ gossip: GossipService, logger: Logger, onChange: @Sendable () -> Void) async {
         // An unresponsive DNS server blocks the resolving thread for a long time.
         let thread = NIOThreadPool(numberOfThreads: 1)
         defer { thread.shutdownGracefully { _ in } }
+        var logged: Set<String> = []
         while !Task.isCancelled {
             let current = seeds.value
-            let named = current.map(\.address).filter { Endpoint(parsing: $0) == nil }
-            if !named.isEmpty { thread.start() }
             // One live peer is enough to learn about all the others.
             let met = gossip.members.filter { $0.state == .alive }.map(\.endpoint)
             forget(besides: met)
-            tell(self)
-            if met.isEmpty {
-                for name in named {
-                    await lookUp(name, on: thread, logger: logger)
-                    tell(self)
+            for name in met.isEmpty ? named : [] {
+                guard let address = try? ListenAddress(parsing: name) else { continue }
+                thread.start()
+                let found = try? await thread.runIfActive { SystemHostResolver.lookUp(address.host) }
+                if let found, !found.isEmpty {
+                    record(found, of: name, port: address.port)
+                    onChange()
+                } else if logged.insert(name).inserted {
+                    logger.warning("failed to resolve seed \(name); retrying")
                 }
             }
-            _ = try? await seeds.wait(within: own().isEmpty ? Self.shortPause : Self.pause) {
-                !$0.elementsEqual(current, by: ==)
-            }
-        }
-    }
-
-    private mutating func lookUp(_ name: String, on thread: NIOThreadPool, logger: Logger) async {
-        guard let address = try? ListenAddress(parsing: name) else { return }
-        let found = try? await thread.runIfActive { SystemHostResolver.lookUp(address.host) }
-        if let found, !found.isEmpty {
-            record(found, of: name, port: address.port)
-        } else if missing.insert(name).inserted {
-            logger.warning("failed to resolve seed \(name); retrying")
+            await wait(own().isEmpty ? Self.shortPause : Self.pause, orForChangeOf: current)
         }
     }
 
     /// Records the resolved addresses of a seed's host name. All of them are tried.
-    package mutating func record(_ addresses: [NetworkAddress], of name: String, port: Int) {
-        names[name] = addresses.compactMap { Endpoint(address: $0.bytes, port: UInt16(clamping: port)) }
+    package func record(_ addresses: [NetworkAddress], of name: String, port: Int) {
+        let endpoints = addresses.compactMap { Endpoint(address: $0.bytes, port: UInt16(clamping: port)) }
+        names.update { $0[name] = endpoints }
     }
 
     /// Drops a host name's other addresses once one of its addresses has reached a member.
-    package mutating func forget(besides met: [Endpoint]) {
-        for (name, endpoints) in names {
-            let good = endpoints.filter(met.contains)
-            if !good.isEmpty { names[name] = good }
+    package func forget(besides met: [Endpoint]) {
+        names.update { names in
+            for (name, endpoints) in names {
+                let good = endpoints.filter(met.contains)
+                if !good.isEmpty { names[name] = good }
+            }
         }
     }
 }

@@ -138,6 +138,7 @@ package final class ClusterRuntime: Sendable {
             endpoints: own, seeds: addresses.known, zoneOrder: settings.zoneOrder,
             name: configuration.node.shownName ?? "", isParent: settings.isParent,
             software: "edgenode \(version)")
+        gossipSettings.namedSeedPorts = addresses.namedSeedPorts
         let announcement = configuration.announcement(
             salt: HashedNames.salt(of: credentials.cluster), byteLimit: MemberRecord.namesByteLimit)
         gossipSettings.announce(names: announcement.bytes)
@@ -148,7 +149,7 @@ package final class ClusterRuntime: Sendable {
                 gossipSettings, credentials: credentials,
                 trust: credentials.trust(strictExpiry: settings.strictExpiry),
                 host: settings.host, port: settings.listen.port, stateFile: files.state, group: group,
-                logger: logger)
+                logger: logger, beaconInterfaces: { !NetworkInterfaces.isForGuests($0) })
         } catch {
             throw CommandFailure(
                 .unavailable,
@@ -277,7 +278,6 @@ package final class ClusterRuntime: Sendable {
         let (addresses, logger) = (addresses, logger)
         await running.begin(server, inventory) {
             async let counting: Void = CrossZoneGossip.count(gossip, into: link)
-            var addresses = addresses
             await addresses.follow(gossip, logger: logger)
             await counting
         }
