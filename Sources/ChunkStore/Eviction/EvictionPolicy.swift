@@ -82,6 +82,14 @@ package struct EvictionPolicy: Sendable {
         bulk.evict(isEvictable) ?? metadata.evict(isEvictable)
     }
 
+    /// Returns the next victims among the candidates of the rank `bulk`, as `S3FIFO.nominate` does.
+    mutating func nominate(bytes: Int64, limit: Int, among isCandidate: (Int64) -> Bool) -> [Int64] {
+        bulk.nominate(bytes: bytes, limit: limit, among: isCandidate)
+    }
+
+    /// Removes a victim that `nominate` returned.
+    mutating func evict(key: Int64) { bulk.evict(key: key) }
+
     private mutating func update(_ rank: EvictionRank, _ body: (inout S3FIFO) -> Void) {
         switch rank {
         case .bulk: body(&bulk)

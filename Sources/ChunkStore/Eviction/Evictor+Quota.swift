@@ -37,7 +37,9 @@ extension Evictor {
             let (space, before) = (blobWriter.space, blobWriter.space.used)
             let target = before - bytes - max(bytes, before / 64)
             await evictDeltas(includesRecent: false) { space.used > target }
-            let dropped = try await dropFiles { $0 < Self.leastFiles || space.used > target }
+            let advised = await dropAdvised(downTo: min(target, space.used - 1))
+            let least = advised > 0 ? 0 : Self.leastFiles
+            let dropped = try await dropFiles { $0 < least || space.used > target } + advised
             if dropped == 0 { await evictDeltas(includesRecent: true) { space.used > target } }
             // With space available again, the index can write the evictions to disk.
             try? await index.writer.transaction { _ in }
@@ -51,6 +53,13 @@ extension Evictor {
     /// Evicts files until enough inodes are free.
     func freeFiles() async throws {
         let before = try await environment.pool.run { self.blobWriter.space.freeFiles ?? 0 }
+        // The advisor counts bytes, so it is asked for a small share of them at a time.
+        for _ in 0..<Self.trialFiles {
+            let used = blobWriter.space.used
+            guard try await lacksFiles(margin: 2), await dropAdvised(downTo: used - used / 256 - 1) > 0 else {
+                break
+            }
+        }
         _ = try await dropFiles { dropped in
             try await self.environment.pool.run {
                 self.blobWriter.space.lacksFiles(margin: 2)

@@ -7,7 +7,8 @@ import Synchronization
 ///
 /// The policy is fed from the index (new rows and accesses), so a restart loses little and publishing needs
 /// no extra work. Pins and open files are checked when a victim is chosen. A parked partial is queued like an
-/// unread blob, after the content that was cold when it was parked.
+/// unread blob, after the content that was cold when it was parked. An `EvictionAdvisor` may choose the first
+/// victims.
 final class Evictor: SpaceReclaimer {
     struct State {
         var policy: EvictionPolicy
@@ -43,6 +44,7 @@ final class Evictor: SpaceReclaimer {
     let state: Mutex<State>
     /// How many times space was freed after the disk rejected a write.
     let madeSpace = Mutex(0)
+    let advisor = Mutex<(any EvictionAdvisor)?>(nil)
 
     init(
         environment: StoreEnvironment, index: StoreIndex, blobReader: BlobReader, blobWriter: BlobWriter,
@@ -162,12 +164,13 @@ final class Evictor: SpaceReclaimer {
             for _ in 0..<3 {
                 let surplus = try await excess(incoming)
                 if surplus > 0 { lowWater = min(lowWater, space.used - surplus) }
-                let target = lowWater
-                guard space.used > target else { return true }
-                await evictDeltas(includesRecent: false) { space.used > target }
+                guard space.used > lowWater else { return true }
+                await evictDeltas(includesRecent: false) { [lowWater] in space.used > lowWater }
+                let target = try await consultAdvisor(target: lowWater, incoming: incoming)
                 let ranOut = try await evict(downTo: target, incoming: incoming, sparesBases: sparesBases)
                 let freed = try await packRewriter.rewritePacks(toFree: space.used - target)
                 if ranOut && freed == 0 { return false }
+                if target > lowWater, space.used <= target { return true }
             }
             return true
         } catch {
@@ -187,9 +190,7 @@ final class Evictor: SpaceReclaimer {
         var pins: PinnedContent?
         var evictsSmallObjects = false
         state.withLock { $0.policy.reconsider() }
-        while blobWriter.space.used - target
-            > (try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead })
-        {
+        while try await usedAfterCompaction() > target {
             let now = try await self.pins(since: pins)
             pins = now
             switch try await chooseVictim(pins: now, sparesBases: sparesBases) {
@@ -219,6 +220,12 @@ final class Evictor: SpaceReclaimer {
         return false
     }
 
+    /// Returns the usage less the space that compaction will free.
+    func usedAfterCompaction() async throws -> Int64 {
+        let dead = try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead }
+        return blobWriter.space.used - dead
+    }
+
     private func fits(_ incoming: Int64, onlyAfterFreeing bytes: Int64) async throws -> Bool {
         let space = blobWriter.space
         return try await environment.pool.run { try !space.fits(incoming) && space.fits(incoming - bytes) }
@@ -232,10 +239,8 @@ final class Evictor: SpaceReclaimer {
                     state.policy.evict { key in
                         do {
                             guard key > 0, let row = try connection.blob(id: key) else { return true }
-                            if self.blobReader.isInUse(row.digest) { return false }
-                            if sparesBases, self.deltas.isBase(row.digest) { return false }
-                            if try connection.isPinned(row, by: pins) { return false }
-                            return pins.originals.remoteCopy(of: row.digest) != .unavailable
+                            if self.isBusy(row.digest, sparesBases: sparesBases) { return false }
+                            return try connection.isEvictable(row, by: pins)
                         } catch {
                             failure = error
                             return false
@@ -247,6 +252,11 @@ final class Evictor: SpaceReclaimer {
                 if let victim = try self.victim(chosen, with: connection) { return victim }
             }
         }
+    }
+
+    /// Whether a reader or a running delta keeps the blob from eviction for now.
+    func isBusy(_ digest: Digest, sparesBases: Bool = true) -> Bool {
+        blobReader.isInUse(digest) || sparesBases && deltas.isBase(digest)
     }
 
     /// Resolves the key that the policy chose. Returns nil if the object is already gone.
@@ -402,6 +412,10 @@ final class Evictor: SpaceReclaimer {
 }
 
 extension SQLiteConnection {
+    /// Whether the blob is not pinned, and has the remote copy that it may need.
+    func isEvictable(_ row: BlobRow, by pins: PinnedContent) throws(StoreError) -> Bool {
+        try !isPinned(row, by: pins) && pins.originals.remoteCopy(of: row.digest) != .unavailable
+    }
 
     /// Whether the blob is an original, or a pinned name protects it, directly or through the pin closure.
     func isPinned(_ row: BlobRow, by pins: PinnedContent) throws(StoreError) -> Bool {

@@ -76,25 +76,69 @@ package struct S3FIFO: Sendable {
         // Terminates because each iteration sets an object aside, moves it out of small, or decrements its
         // frequency.
         while case (let small, let main) = (self[.small], self[.main]), small.count + main.count > 0 {
-            let fromSmall =
-                main.count == 0
-                || (small.count > 0
-                    && Double(small.bytes) >= Self.smallShare * Double(small.bytes + main.bytes))
+            let fromSmall = main.count == 0 || (small.count > 0 && Self.isFull(small.bytes, main.bytes))
             let index = fromSmall ? small.oldest : main.oldest
-            let entry = slab[index]
-            if !isEvictable(entry.key) {
+            let key = slab[index].key
+            if !isEvictable(key) {
                 move(index, to: .kept)
-            } else if entry.frequency > (fromSmall ? 1 : 0) {
-                slab[index].frequency = fromSmall ? 0 : entry.frequency - 1
-                move(index, to: .main)
-            } else {
-                remove(entry.key)
-                // As in the paper, only objects evicted from small get a ghost entry.
-                if fromSmall { ghost.insert(entry.fingerprint, size: entry.size, limit: ghostLimit) }
-                return entry.key
+            } else if !reinsertIfRead(index) {
+                evict(key: key)
+                return key
             }
         }
         return nil
+    }
+
+    /// Returns the next victims among the candidates, in order, until they have `bytes` or number `limit`.
+    /// They stay in place until `evict(key:)`. All other objects keep their places and their reads.
+    package mutating func nominate(
+        bytes: Int64, limit: Int, among isCandidate: (Int64) -> Bool
+    ) -> [Int64] {
+        // The part of each queue that has not been examined.
+        var small = (next: self[.small].oldest, bytes: self[.small].bytes)
+        var main = (next: self[.main].oldest, bytes: self[.main].bytes)
+        var (victims, left) = ([Int64](), bytes)
+        while left > 0, victims.count < limit, small.next >= 0 || main.next >= 0 {
+            let fromSmall = main.next < 0 || (small.next >= 0 && Self.isFull(small.bytes, main.bytes))
+            let index = fromSmall ? small.next : main.next
+            let entry = slab[index]
+            if fromSmall {
+                small = (entry.newer, small.bytes - entry.size)
+            } else {
+                main = (entry.newer, main.bytes - entry.size)
+            }
+            guard isCandidate(entry.key) else { continue }
+            if reinsertIfRead(index) {
+                main = (main.next < 0 ? index : main.next, main.bytes + entry.size)
+            } else {
+                victims.append(entry.key)
+                left -= entry.size
+            }
+        }
+        return victims
+    }
+
+    /// Removes a victim, keeping only its ghost entry.
+    package mutating func evict(key: Int64) {
+        guard let index = locations[key] else { return }
+        let entry = slab[index]
+        remove(key)
+        // As in the paper, only objects evicted from small get a ghost entry.
+        if entry.queue == .small { ghost.insert(entry.fingerprint, size: entry.size, limit: ghostLimit) }
+    }
+
+    /// Whether the small queue has reached its share of the bytes.
+    private static func isFull(_ small: Int64, _ main: Int64) -> Bool {
+        Double(small) >= smallShare * Double(small + main)
+    }
+
+    /// Moves an object to the newest end of main if its reads save it from eviction.
+    private mutating func reinsertIfRead(_ index: Int32) -> Bool {
+        let (frequency, isInSmall) = (slab[index].frequency, slab[index].queue == .small)
+        guard frequency > (isInSmall ? 1 : 0) else { return false }
+        slab[index].frequency = isInSmall ? 0 : frequency - 1
+        move(index, to: .main)
+        return true
     }
 
     private var ghostLimit: Int64 { Int64(Double(bytes) * Self.ghostShare) }

@@ -191,6 +191,7 @@ final class StoreMaintenance: Sendable {
         await indexCheck.stop()
         for task in tasks { await task.value }
         blobWriter.space.setReclaimer(nil)
+        evictor.advisor.withLock { $0 = nil }
         blobReader.recipes.set(nil)
         index.readers.indexRepair.set(nil)
         await chunkIndexer.close()

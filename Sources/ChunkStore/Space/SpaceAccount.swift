@@ -176,6 +176,12 @@ package final class SpaceAccount: Sendable {
         return state.withLock { $0.watermarks.excess(used: $0.used, free: free, incoming: incoming) }
     }
 
+    /// Returns `Watermarks.levels` for the current usage. Blocks.
+    func levels() throws(StoreError) -> (low: Int64, limit: Int64) {
+        let free = try freeSpace()
+        return state.withLock { $0.watermarks.levels(used: $0.used, free: free) }
+    }
+
     /// Whether `bytes` more fit without eviction. Reserves nothing. Blocks.
     func fits(_ bytes: Int64) throws(StoreError) -> Bool {
         let free = try freeSpace()

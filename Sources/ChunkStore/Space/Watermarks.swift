@@ -55,11 +55,22 @@ package struct Watermarks: Sendable, Equatable {
         // If even an empty store would not restore the reserve, other programs use the space, and keeping the
         // content is worth more.
         if wanted > limit, incoming <= limit {
-            // The margin between the watermarks keeps the next write from triggering eviction again.
-            let scale = min(limit, max(capacity, reservedFree, Self.defaultScale))
-            excess = max(excess, wanted - limit + Int64((high - low) * Double(scale)))
+            excess = max(excess, wanted - limit + margin(below: limit))
         }
         return excess
+    }
+
+    /// The distance between the disk's watermarks, which keeps the next write from triggering eviction again.
+    private func margin(below limit: Int64) -> Int64 {
+        Int64((high - low) * Double(min(limit, max(capacity, reservedFree, Self.defaultScale))))
+    }
+
+    /// Returns the usage at which eviction stops, and the usage that no write may exceed.
+    func levels(used: Int64, free: Int64) -> (low: Int64, limit: Int64) {
+        let limit = max(0, diskLimit(used: used, free: free))
+        let lowOfDisk = limit - margin(below: limit)
+        guard capacity > 0 else { return (lowOfDisk, limit) }
+        return (min(lowOfDisk, Int64(low * Double(capacity))), min(limit, capacity))
     }
 
     /// Whether a file system with `total` inodes is almost out of them. Each blob needs one, and so may its

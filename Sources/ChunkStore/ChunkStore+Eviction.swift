@@ -1,0 +1,50 @@
+import Support
+
+extension ChunkStore {
+    /// Sets or removes the advisor. The store releases it when it closes.
+    package func setEvictionAdvisor(_ advisor: (any EvictionAdvisor)?) {
+        maintenance.evictor.advisor.withLock { $0 = advisor }
+    }
+
+    /// Returns the usage at which eviction stops, and the usage that no write may exceed.
+    package func usageLevels() async throws -> (low: Int64, limit: Int64) {
+        try await environment.pool.run { try self.space.levels() }
+    }
+
+    /// Passes all evictable blobs to `body`, a page at a time.
+    package func forEachEvictable(_ body: ([EvictableBlob]) async -> Void) async throws {
+        let pins = try await maintenance.evictor.pins()
+        let keys = try await index.readers.read { connection in
+            try connection.blobsInFiles() + connection.all("SELECT blob FROM recipes") { $0.integer(0) }
+        }
+        for start in stride(from: 0, to: keys.count, by: 1000) {
+            let page = Array(keys[start...].prefix(1000))
+            await body(try await maintenance.evictor.evictable(page, pins: pins))
+        }
+    }
+
+    /// Returns the blobs with these keys that are still evictable.
+    package func evictable(_ keys: [Int64]) async throws -> [EvictableBlob] {
+        try await maintenance.evictor.evictable(keys, pins: try await maintenance.evictor.pins())
+    }
+
+    /// Evicts down to the low watermark if usage exceeds the high one.
+    package func trim() async { await maintenance.evictor.trim() }
+
+    /// Lets `body` evict toward a usage of `target`, whatever the watermarks are. The store evicts nothing else.
+    /// - Returns: whether the target was reached.
+    package func evict(
+        toward target: Int64, choosing body: (EvictionRound) async throws -> Void
+    ) async throws -> Bool {
+        let evictor = maintenance.evictor
+        return try await evictor.throttle.hurrying {
+            try await evictor.gate.locked {
+                guard try await evictor.canDelete() else { return false }
+                try await evictor.learn()
+                try await body(EvictionRound(evictor, target: target, limit: .max))
+                _ = try await evictor.packRewriter.rewritePacks(toFree: space.used - target)
+                return space.used <= target
+            }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+import Logging
+import Support
+import Synchronization
+
+/// The operations with which an `EvictionAdvisor` frees space. They are valid only during the call that provides them.
+package final class EvictionRound: Sendable {
+    /// The usage that the store should reach.
+    package let target: Int64
+    /// The usage that the store must reach, because a write or the disk needs the space. It is at least `target`.
+    package let limit: Int64
+    private let evictor: Evictor
+    private let pins = Mutex<PinnedContent?>(nil)
+    fileprivate let dropped = Atomic(0)
+
+    init(_ evictor: Evictor, target: Int64, limit: Int64) {
+        (self.evictor, self.target, self.limit) = (evictor, target, max(limit, target))
+        evictor.state.withLock { $0.policy.reconsider() }
+    }
+
+    /// Returns the store's usage, less the space that compaction will free.
+    package func used() async throws -> Int64 { try await evictor.usedAfterCompaction() }
+
+    /// Returns the candidates that the policy would evict next, in order, until they have `bytes` or number `limit`.
+    /// - Parameter isCandidate: receives `EvictableBlob.key`, and must return quickly.
+    /// - Returns: their keys, and those of their blobs that can be evicted now.
+    package func nominate(
+        bytes: Int64, limit: Int, among isCandidate: (Int64) -> Bool
+    ) async throws -> (keys: [Int64], blobs: [EvictableBlob]) {
+        let keys = evictor.state.withLock {
+            $0.policy.nominate(bytes: bytes, limit: limit, among: isCandidate)
+        }
+        guard !keys.isEmpty else { return ([], []) }
+        let blobs = try await evictor.evictable(keys, pins: try await currentPins())
+        return (keys, blobs.filter { !evictor.isBusy($0.digest) })
+    }
+
+    /// Evicts a blob, unless it has been pinned or opened since it was nominated.
+    package func drop(_ blob: EvictableBlob) async throws -> Bool {
+        guard let row = try await evictor.index.readers.read({ try $0.blob(blob.digest) }),
+            !evictor.isBusy(row.digest), try await evictor.drop(row, pins: try await currentPins())
+        else { return false }
+        evictor.state.withLock { $0.policy.evict(key: row.id) }
+        dropped.add(1, ordering: .relaxed)
+        return true
+    }
+
+    private func currentPins() async throws -> PinnedContent {
+        let current = try await evictor.pins(since: pins.withLock { $0 })
+        pins.withLock { $0 = current }
+        return current
+    }
+}
+
+extension Evictor {
+    /// Lets the advisor evict before `incoming` bytes are written.
+    /// - Returns: the usage down to which the policy must then evict.
+    func consultAdvisor(target: Int64, incoming: Int64) async throws -> Int64 {
+        guard let advisor = advisor.withLock({ $0 }) else { return target }
+        let levels = try await environment.pool.run { try self.blobWriter.space.levels() }
+        return await consult(advisor, EvictionRound(self, target: target, limit: levels.limit - incoming))
+    }
+
+    /// Lets the advisor evict when all of the space is needed at once.
+    /// - Returns: the number of evicted blobs.
+    func dropAdvised(downTo target: Int64) async -> Int {
+        guard let advisor = advisor.withLock({ $0 }) else { return 0 }
+        let round = EvictionRound(self, target: target, limit: target)
+        _ = await consult(advisor, round)
+        return round.dropped.load(ordering: .relaxed)
+    }
+
+    private func consult(_ advisor: any EvictionAdvisor, _ round: EvictionRound) async -> Int64 {
+        do { return min(max(try await advisor.advise(round), round.target), round.limit) } catch {
+            // The advice affects only the order of eviction, which must still free space.
+            if !throttle.isStopped {
+                environment.logger.warning(
+                    "failed to rank content for eviction", metadata: ["reason": "\(error)"])
+            }
+            return round.target
+        }
+    }
+
+    /// Returns those of the blobs with these row IDs that are evictable, and are not small objects.
+    func evictable(_ keys: [Int64], pins: PinnedContent) async throws -> [EvictableBlob] {
+        try await index.readers.read { connection in
+            try connection.blobs(ids: keys).compactMap { row in
+                guard row.location != .record, try connection.isEvictable(row, by: pins) else { return nil }
+                return EvictableBlob(
+                    key: row.id, digest: row.digest, size: row.size,
+                    references: try connection.references(ofBlob: row.id))
+            }
+        }
+    }
+}
