@@ -169,10 +169,14 @@ package protocol PeerBody: Sendable {
     /// if the task is canceled; the bytes received so far are kept.
     /// - Parameter reading: returns the lowest offset at which a reader is waiting.
     func run(into ingest: Ingest, reading: @escaping @Sendable () -> Int64) async throws
+
+    /// Returns a reader of the bytes from `offset`, or nil if the peers cannot send them in order.
+    func orderedReader(from offset: Int64) -> OrderedReader?
 }
 
 extension PeerBody {
     package var remoteHolder: PeerName? { nil }
+    package func orderedReader(from offset: Int64) -> OrderedReader? { nil }
 }
 
 /// The result of resolving a mutable name through peers.

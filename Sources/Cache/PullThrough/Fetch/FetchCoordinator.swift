@@ -22,6 +22,9 @@ public final class FetchCoordinator: Sendable {
     let wrongAnswers = BadSourceCache()
     let suspectParts = SuspectParts()
     let repeatedPulls = RepeatedPulls()
+    package let unstored = UnstoredContent()
+    /// The bodies for which peers sent bad data that was relayed. No copy can be stored to replace it.
+    let badlyRelayed = Mutex(ExpiringCache<ReferenceName, Void>(limit: 256))
     private let downloads = Mutex<[DownloadKey: Download]>([:])
     /// The digests of finished downloads that peers knew only by their transfer ID.
     private let publishedFlights = Mutex(ExpiringCache<[UInt8], Digest>(limit: 256))
@@ -241,6 +244,8 @@ extension FetchCoordinator {
     /// Fetches a body and waits until it is in the store.
     /// - Returns: the failure, or nil on success.
     package func bring(_ request: FetchRequest) async -> FetchFailure? {
+        var request = request
+        request.isRead = false
         switch await open(request) {
         case .success(.cached): return nil
         case .failure(let failure): return failure

@@ -7,7 +7,7 @@ extension PullPlan {
         /// Find peers that have the body or are fetching it; in other zones if the local peers delivered
         /// nothing.
         case askNodes(localZoneFailed: Bool = false)
-        /// Fetch the bytes that the peers have, in any order.
+        /// Fetch the bytes that the peers have, in any order unless they are relayed.
         case fetchFromNodes
         case ask(SourcePlan.Attempt)
         /// Allocate space for a body of this size, if known, and admit the readers.
@@ -70,5 +70,7 @@ extension PullPlan {
         case differs
         /// The disk accepts no more writes.
         case refused
+        /// The disk accepts no more writes, and the peers can send the bytes after `contiguousEnd` in order.
+        case refusedFromNodes(contiguousEnd: Int64)
     }
 }

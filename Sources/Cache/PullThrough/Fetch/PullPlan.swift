@@ -19,7 +19,7 @@ import Upstream
 ///   digest is known, otherwise for `TransferPolicy.parkedFor`.
 /// - If only ranges far beyond the contiguous prefix of a large body are read, only those ranges are fetched,
 ///   until much of the body has been requested.
-/// - When the disk accepts no more writes, bytes are relayed in order, from one source after another.
+/// - When the disk accepts no more writes, bytes are relayed in order, from one peer or source after another.
 package struct PullPlan: Sendable {
     package typealias Instant = ContinuousClock.Instant
 
@@ -183,9 +183,13 @@ package struct PullPlan: Sendable {
             letIn(now)
             return proceed()
         case (.begin, .refused) where isFromNodes:
-            // Relayed bytes must arrive in order, which peers do not guarantee.
+            // Relayed bytes must arrive in order, which these peers do not guarantee.
             (nodeTriesLeft, total) = (0, body.size)
             return askSources(now)
+        case (_, .refusedFromNodes(let contiguousEnd)):
+            hasNodesBytes = hasNodesBytes || contiguousEnd > offset
+            if step == .fetchFromNodes { offset = contiguousEnd }
+            fallthrough
         case (.begin, .refused), (.read, .refused):
             if begun == nil { letIn(now) }
             (isPassedOn, sources.onlyContinues) = (true, true)

@@ -13,6 +13,8 @@ struct Transfer {
     private var total: Int64?
     private var ingest: Ingest?
     private var relay: Relay?
+    /// The relayed bytes, held for a neighbor.
+    private var unstored: UnstoredBody?
     /// The reason why the disk accepts no more writes.
     private var refusal = StoreError.noSpace
     private var nodes: (any PeerBody)?
@@ -38,11 +40,15 @@ struct Transfer {
     private var request: FetchRequest { download.request }
 
     mutating func run() async throws {
-        defer { relinquish() }
+        defer {
+            relinquish()
+            unstored?.release()
+        }
         var event = PullPlan.Event.start(contiguousEnd: ingest?.contiguousEnd, size: ingest?.size)
         while true {
             switch download.next(event) {
             case .askNodes(let localZoneFailed): event = await askNodes(localZoneFailed)
+            case .fetchFromNodes where relay != nil: event = try await relayFromNodes()
             case .fetchFromNodes: event = await fetchFromNodes()
             case .ask(let attempt): event = await open(attempt)
             case .begin(let size): event = try await begin(size)
@@ -149,6 +155,12 @@ struct Transfer {
         defer { watching.cancel() }
         var isBusy = false
         if case .failure(let failure) = await running.result {
+            if let error = failure as? StoreError, error.isRefusedWrite, canRelayFromNodes {
+                refusal = error
+                download.state.withLock { $0.whenLonely = nil }
+                if ingest.presentCount > before { download.contributors.add(trafficSource.text) }
+                return .refusedFromNodes(contiguousEnd: ingest.contiguousEnd)
+            }
             isBusy = failure as? PeerTransferFailure == .busy
             coordinator.logger.notice(
                 "failed to fetch \(request.name) at byte \(ingest.contiguousEnd): \(nodes.peer): \(failure)")
@@ -158,6 +170,37 @@ struct Transfer {
         // A peer that sent nothing must not be penalized for bytes from others.
         if gained { download.contributors.add(trafficSource.text) }
         return .stopped(contiguousEnd: ingest.contiguousEnd, gained: gained, isBusy: isBusy)
+    }
+
+    private var canRelayFromNodes: Bool {
+        request.isRead && download.state.withLock { $0.plan.isFromNodes }
+            && nodes?.orderedReader(from: 0) != nil
+            && coordinator.badlyRelayed.withLock { $0.value(for: request.name, now: .now) == nil }
+    }
+
+    /// Relays the rest of the body from the peers.
+    private mutating func relayFromNodes() async throws -> PullPlan.Event {
+        let start = download.state.withLock { $0.plan.offset }
+        guard let nodes, var reader = nodes.orderedReader(from: start) else {
+            return .stopped(contiguousEnd: start, gained: false)
+        }
+        download.note(isPrivate: request.isPrivate(nodes.metadata))
+        // No source can continue a body without a digest, so a small one is passed on only once it is complete.
+        let isWithheld = request.expected == nil && total ?? .max <= UnstoredContent.wholeLimit
+        var (offset, received) = (start, ByteBuffer())
+        do {
+            while let bytes = try await reader.next() {
+                received.writeBytes(bytes)
+                if isWithheld, offset + Int64(received.readableBytes) != total { continue }
+                download.contributors.add(trafficSource.text)
+                try await pass(received, at: offset)
+                (offset, received) = (offset + Int64(received.readableBytes), ByteBuffer())
+            }
+        } catch let failure as PeerTransferFailure {
+            coordinator.logger.notice(
+                "failed to fetch \(request.name) at byte \(offset): \(nodes.peer): \(failure)")
+        }
+        return .stopped(contiguousEnd: offset, gained: offset > start)
     }
 
     // MARK: sources
@@ -266,9 +309,8 @@ struct Transfer {
         download.note(isPrivate: answer.metadata.authenticated)
         download.contributors.add(trafficSource.text)
         guard try await isSame(bytes, at: offset) else { return .differs }
-        if let relay {
-            try await feed.feed(bytes, at: offset)
-            try await relay.push(bytes)
+        if relay != nil {
+            try await pass(bytes, at: offset)
         } else {
             do { try await ingest?.write(BufferSource(buffer: bytes), at: offset) } catch let error
                 as StoreError
@@ -319,7 +361,7 @@ struct Transfer {
             }
         } catch let error as StoreError where error.isRefusedWrite {
             refusal = error
-            return .refused
+            return canRelayFromNodes ? .refusedFromNodes(contiguousEnd: 0) : .refused
         }
         admitReaders()
         return .done
@@ -338,8 +380,8 @@ struct Transfer {
 
     /// Switches to the relay. Bytes in the file remain readable, and the rest passes through memory.
     private mutating func switchToRelay(from offset: Int64) async throws {
-        // Peers cannot get the body from this node now, and must not wait for it.
-        lease = nil
+        // Peers must not wait for this node unless it hands the body over.
+        let lease = self.lease.take()
         try await feed.detach(catchingUpWith: ingest, upTo: offset)
         // Bytes that may be the end of the body go through the relay, which withholds them.
         let base = max(0, offset - Holdback.limit)
@@ -353,10 +395,34 @@ struct Transfer {
         if download.head.current == nil { admitReaders() }
         if let tail { try await relay.push(ByteBuffer(bytes: tail)) }
         download.relayed.fulfil(())
+        await beginHandover(at: offset, lease: lease)
         ingest?.fail(refusal)
         // A request that is too late to join the relay need not wait for its slowest reader.
         download.ended.fulfil(())
         coordinator.logCacheFailure(request.name, because: refusal)
+    }
+
+    /// Starts to hold a body that enters the zone for a neighbor.
+    private mutating func beginHandover(at offset: Int64, lease: (any PeerLease)?) async {
+        guard request.isRead, !download.state.withLock({ $0.plan.isFromNodes }) || nodes?.remoteHolder != nil
+        else { return }
+        var known: Reference?
+        if let digest = request.expected, let total, !request.isStated {
+            known = reference(digest, size: total, VerificationResult(.verified))
+        }
+        unstored = await coordinator.unstored.begin(
+            request.name, size: total, reference: known, stored: ingest?.slice(0..<offset), lease: lease)
+    }
+
+    /// Passes relayed bytes to the verifier, the readers and the neighbor that takes the body.
+    private mutating func pass(_ bytes: ByteBuffer, at offset: Int64) async throws {
+        // Bytes that needed credentials must not follow an offer of public content.
+        if download.isPrivate, unstored?.references.first?.access == .public { unstored.take()?.release() }
+        try await feed.feed(bytes, at: offset)
+        try await relay?.push(bytes)
+        if let body = unstored, await !coordinator.unstored.append(bytes.readableBytesView, to: body) {
+            unstored = nil
+        }
     }
 
     // MARK: the end
@@ -364,13 +430,7 @@ struct Transfer {
     /// Verifies the body, releases its last bytes to the readers, then publishes it.
     private mutating func finish(_ size: Int64) async throws {
         relinquish()
-        guard relay == nil, let ingest else {
-            if let expected = request.expected, let found = feed.digest, found != expected {
-                throw await download.wrong(found, signer: nodes?.peer, in: nil)
-            }
-            _ = try await feed.verifier.conclude(size: size, source: trafficSource, file: feed.file)
-            return download.succeed(size: size)
-        }
+        guard relay == nil, let ingest else { return try await finishRelay(size) }
         ingest.markEnd(at: size)
         let digest = try await seal(ingest)
         let verdict = try await verdict(size: size, file: ingest.slice(0..<size))
@@ -378,12 +438,7 @@ struct Transfer {
         if request.expected != nil || verdict.verification != .unverified {
             await download.judgeSuspected(by: ingest)
         }
-        let now = coordinator.clock.now
-        let reference = Reference(
-            name: request.name, digest: digest, size: size, learned: request.learned ?? now, checked: now,
-            origin: trafficSource,
-            validator: download.state.withLock { $0.plan.validator }, contentType: request.contentType,
-            verified: verdict.verification, access: download.isPrivate ? .private : .public, h1: verdict.h1)
+        let reference = reference(digest, size: size, verdict)
         if request.isStated, !(await coordinator.mayKeep(stated: reference)) { return await ingest.abandon() }
         do {
             let names = download.state.withLock { $0.otherNames }
@@ -397,6 +452,40 @@ struct Transfer {
             coordinator.logCacheFailure(request.name, because: error)
             await ingest.abandon()
         }
+    }
+
+    private mutating func finishRelay(_ size: Int64) async throws {
+        let verdict: VerificationResult
+        do {
+            if let expected = request.expected, let found = feed.digest, found != expected {
+                throw await download.wrong(found, signer: nodes?.peer, in: nil)
+            }
+            verdict = try await feed.verifier.conclude(size: size, source: trafficSource, file: feed.file)
+        } catch {
+            if download.state.withLock({ $0.plan.hasNodesBytes }) {
+                coordinator.badlyRelayed.withLock {
+                    $0.set((), for: request.name, until: .now + .seconds(600))
+                }
+            }
+            throw error
+        }
+        if verdict.verification != .unverified, let digest = feed.digest, let body = unstored.take() {
+            body.complete()
+            if body.references.isEmpty {
+                coordinator.unstored.offer(body, as: [reference(digest, size: size, verdict)])
+            }
+            await body.waitForNeighbor()
+        }
+        download.succeed(size: size)
+    }
+
+    private func reference(_ digest: Digest, size: Int64, _ verdict: VerificationResult) -> Reference {
+        let now = coordinator.clock.now
+        return Reference(
+            name: request.name, digest: digest, size: size, learned: request.learned ?? now, checked: now,
+            origin: trafficSource,
+            validator: download.state.withLock { $0.plan.validator }, contentType: request.contentType,
+            verified: verdict.verification, access: download.isPrivate ? .private : .public, h1: verdict.h1)
     }
 
     private func seal(_ ingest: Ingest) async throws -> Digest {

@@ -10,10 +10,10 @@ final class VerifierFeed: PrefixObserver {
     private struct State {
         var offset: Int64 = 0
         var isDetached = false
-        /// Hashes a detached digest-named body, which the ingest no longer does.
+        /// Hashes a detached body, which the ingest no longer does.
         var hasher: DigestHasher?
         var hashed: Int64 = 0
-        /// A copy of all bytes so far, for any other detached body.
+        /// A copy of all bytes so far, for a detached body that is not named by its digest.
         var copy: MemoryFile?
     }
 
@@ -48,7 +48,7 @@ final class VerifierFeed: PrefixObserver {
     func detach(catchingUpWith ingest: Ingest?, upTo end: Int64) async throws {
         state.withLock { state in
             state.isDetached = true
-            state.hasher = expected.map { DigestHasher($0.algorithm) }
+            state.hasher = DigestHasher(expected?.algorithm ?? .sha256)
             state.copy = expected == nil ? MemoryFile() : nil
         }
         guard let ingest else { return }

@@ -410,6 +410,9 @@ package final class NamePuller: Sendable {
             return true
         } catch {
             coordinator.logCacheFailure(content.reference.name, because: error)
+            if case .bytes(let bytes) = content.object.body, content.source == .upstream {
+                coordinator.unstored.handOver(bytes, as: references)
+            }
             return false
         }
     }

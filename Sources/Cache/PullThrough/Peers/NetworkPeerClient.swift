@@ -141,4 +141,6 @@ private struct NetworkBody: PeerBody {
     func run(into ingest: Ingest, reading: @escaping @Sendable () -> Int64) async throws {
         try await transfer.run(into: ingest, reading: reading)
     }
+
+    func orderedReader(from offset: Int64) -> OrderedReader? { transfer.orderedReader(from: offset) }
 }

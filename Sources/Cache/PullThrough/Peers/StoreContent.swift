@@ -52,7 +52,9 @@ package final class StoreContent: LocalContent {
                 try await cached(request, for: peer)
             }
             switch found {
-            case .notCached: return await inFlight(request, for: peer)
+            case .notCached:
+                if let held = unstored(request, for: peer) { return held }
+                return await inFlight(request, for: peer)
             case let result: return result
             }
         } catch {
@@ -83,7 +85,7 @@ package final class StoreContent: LocalContent {
         {
             key = .download(download)
         }
-        return .cached(CachedBody(object, metadata: Self.metadata(reference), transfer: key))
+        return .cached(CachedBody(object, metadata: ContentMetadata(reference), transfer: key))
     }
 
     /// Returns the synthesized content that a recent statement referred to.
@@ -95,29 +97,40 @@ package final class StoreContent: LocalContent {
             return .denied(reason: Self.privacy)
         }
         return .cached(
-            CachedBody(answer.object, metadata: Self.metadata(answer.reference), transfer: .digest(digest)))
+            CachedBody(answer.object, metadata: ContentMetadata(answer.reference), transfer: .digest(digest)))
     }
 
     /// Returns the reference under which a peer may fetch the requested content. The caller checks its
     /// visibility.
     private func reference(for request: ContentRequest) async throws -> Reference? {
-        switch (request.subject, request.under) {
-        case (.reference(let name), _):
-            guard names.kind(of: name).isImmutable, let found = try await store.reference(name),
-                found.verified != .unverified
-            else { return nil }
-            return found
-        case (.blob(let digest), let name?):
-            guard names.kind(of: name) != .own, let found = try await store.reference(name),
-                found.digest == digest, found.verified != .unverified
-            else { return nil }
-            return found
-        case (.blob(let digest), nil):
-            return try await store.references(to: digest).first { reference in
-                reference.access == .public && reference.verified == .verified
-                    && names.kind(of: reference.name).isImmutable
+        let candidates: [Reference?] =
+            switch (request.subject, request.under) {
+            case (.reference(let name), _), (.blob, let name?): [try await store.reference(name)]
+            case (.blob(let digest), nil): try await store.references(to: digest)
             }
+        return candidates.compactMap(\.self).first { answers($0, request) }
+    }
+
+    private func answers(_ reference: Reference, _ request: ContentRequest) -> Bool {
+        guard reference.verified != .unverified else { return false }
+        switch (request.subject, request.under) {
+        case (.reference(let name), _): return reference.name == name && names.kind(of: name).isImmutable
+        case (.blob(let digest), let name?):
+            return reference.name == name && reference.digest == digest && names.kind(of: name) != .own
+        case (.blob(let digest), nil):
+            return reference.digest == digest && reference.access == .public
+                && reference.verified == .verified
+                && names.kind(of: reference.name).isImmutable
         }
+    }
+
+    /// Returns content that the store could not take, and that waits in memory for a neighbor.
+    private func unstored(_ request: ContentRequest, for peer: PeerIdentity) -> FindResult? {
+        guard let (reference, body) = coordinator.unstored.find(where: { answers($0, request) }) else {
+            return nil
+        }
+        guard reference.access == .public || peer.mayHavePrivate else { return .denied(reason: Self.privacy) }
+        return body.served(to: peer.id, as: reference).map { .cached($0) }
     }
 
     private func inFlight(_ request: ContentRequest, for peer: PeerIdentity) async -> FindResult {
@@ -143,13 +156,6 @@ package final class StoreContent: LocalContent {
             return .cached(body)
         }
         return refusal.map { .denied(reason: $0) } ?? .notCached
-    }
-
-    static func metadata(_ reference: Reference) -> ContentMetadata {
-        ContentMetadata(
-            digest: reference.digest, size: reference.size, h1: reference.h1, access: reference.access,
-            verified: reference.verified, contentType: reference.contentType, origin: reference.origin,
-            learned: reference.learned, checked: reference.checked)
     }
 
     package func tunnel(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse? {

@@ -36,3 +36,12 @@ package struct ContentMetadata: Hashable, Sendable {
         self.checked = checked
     }
 }
+
+extension ContentMetadata {
+    package init(_ reference: Reference) {
+        self.init(
+            digest: reference.digest, size: reference.size, h1: reference.h1, access: reference.access,
+            verified: reference.verified, contentType: reference.contentType, origin: reference.origin,
+            learned: reference.learned, checked: reference.checked)
+    }
+}

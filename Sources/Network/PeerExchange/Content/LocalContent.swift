@@ -58,6 +58,8 @@ package protocol LocalBody: Sendable {
     var arriving: Int64 { get }
     /// Reads a range that is present.
     func read(_ range: Range<Int64>) async throws -> [UInt8]
+    /// Is called when a range is sent to the peer.
+    func noteSent(_ range: Range<Int64>)
     /// Returns the unverified bytes of a range within a partially received piece.
     func begun(_ range: Range<Int64>) -> [UInt8]?
     /// Waits until more than `count` bytes are present, no more will arrive, or `timeout` has passed.
@@ -72,6 +74,7 @@ extension LocalBody {
     /// A cached body never changes.
     package var hasFailed: @Sendable () -> Bool { { false } }
     package var arriving: Int64 { 0 }
+    package func noteSent(_ range: Range<Int64>) {}
     package func begun(_ range: Range<Int64>) -> [UInt8]? { nil }
 
     /// The ranges to report as present. They include the beginnings of partial pieces, so that peers waiting

@@ -133,6 +133,7 @@ package final class ContentServer: Sendable {
                 return .notCached
             }
             await pace.waitToSend(bytes.count)
+            body.noteSent(range)
             return .ok(bytes)
         }
     }

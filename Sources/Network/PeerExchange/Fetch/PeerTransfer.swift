@@ -125,6 +125,14 @@ package final class PeerTransfer: Sendable {
         }
     }
 
+    /// Returns a reader for a node that cannot store the body.
+    package func orderedReader(from offset: Int64) -> OrderedReader {
+        OrderedReader(
+            ask, transfer, range: offset..<max(offset, size), nodes: [first] + others.prefix(3),
+            caller: caller,
+            timeout: timeout)
+    }
+
     private func processEvents(
         _ events: AsyncStream<Event>, _ inbox: AsyncStream<Event>.Continuation, _ ingest: Ingest,
         _ reading: @Sendable () -> Int64, _ group: inout ThrowingTaskGroup<Void, any Error>

@@ -1,0 +1,109 @@
+import ChunkStore
+import PeerExchange
+import Support
+import Synchronization
+
+/// Holds content that the store cannot take in memory until a neighbor has fetched it, so that the zone does
+/// not fetch it a second time (Sources/Cache/copies.md).
+package final class UnstoredContent: Sendable {
+    /// The zone's side of the handover.
+    package protocol Recipient: Sendable {
+        /// Whether a neighbor has room for the content.
+        func accepts(_ name: ReferenceName, size: Int64) -> Bool
+        /// Has a neighbor fetch the content from this node, and returns when it has done so or none will.
+        func take(_ references: [Reference]) async
+    }
+
+    private struct State {
+        var recipient: (any Recipient)?
+        var bodies: [UnstoredBody] = []
+        /// Until this time, downloads are not handed over.
+        var pausedUntil = ContinuousClock.now
+    }
+
+    private static let memoryLimit: Int64 = 32 << 20
+    private static let countLimit = 512
+    /// The largest body without a known digest. It can be offered only once it is complete and verified.
+    static let wholeLimit: Int64 = 16 << 20
+    /// How long a body stays after its handover, until gossip has announced the neighbor's copy.
+    private static let linger = Duration.seconds(2)
+    /// How long no download is handed over after a neighbor has held one up.
+    private static let pause = Duration.seconds(10)
+
+    private let state = Mutex(State())
+
+    package func setRecipient(_ recipient: (any Recipient)?) { state.withLock { $0.recipient = recipient } }
+
+    /// Hands over a small object.
+    package func handOver(_ bytes: [UInt8], as references: [Reference]) {
+        guard let name = references.first?.name else { return }
+        let body = UnstoredBody(whole: bytes)
+        guard admit(body, as: name, size: Int64(bytes.count)) else { return }
+        offer(body, as: references)
+    }
+
+    /// Starts to hold a download that is relayed.
+    /// - Parameters:
+    ///   - reference: the download's reference, if its digest and size are known. It is then offered at once.
+    ///   - stored: the file with the bytes before `offset`.
+    /// - Returns: nil if no neighbor has room, or too much is held already.
+    func begin(
+        _ name: ReferenceName, size: Int64?, reference: Reference?, stored: FileSlice?,
+        lease: (any PeerLease)?
+    ) async -> UnstoredBody? {
+        guard state.withLock({ $0.recipient != nil && $0.pausedUntil <= .now }),
+            reference != nil || size ?? 0 <= Self.wholeLimit
+        else { return nil }
+        let capacity = min(size ?? .max, reference == nil ? Self.wholeLimit : UnstoredBody.window)
+        guard let body = try? await UnstoredBody(capacity: capacity, size: size, after: stored, lease: lease),
+            admit(body, as: name, size: size ?? 0)
+        else { return nil }
+        if let reference { offer(body, as: [reference]) }
+        return body
+    }
+
+    /// Adds the next bytes of a download.
+    /// - Returns: false if the handover was abandoned.
+    func append(_ bytes: some Collection<UInt8>, to body: UnstoredBody) async -> Bool {
+        let outcome = await body.append(bytes)
+        if outcome == .stalled { state.withLock { $0.pausedUntil = .now + Self.pause } }
+        return outcome == .added
+    }
+
+    /// Makes a body available to peers, and has a neighbor fetch it.
+    func offer(_ body: UnstoredBody, as references: [Reference]) {
+        body.publish(as: references)
+        let recipient = state.withLock { $0.recipient }
+        Task.detached {
+            await recipient?.take(references)
+            body.taken.fulfil(())
+            await body.waitForEnd()
+            try? await Task.sleep(for: Self.linger)
+            body.release()
+            self.state.withLock { $0.bodies.removeAll { $0 === body } }
+        }
+    }
+
+    /// Returns the newest of the references that satisfy `isWanted`, with its body.
+    func find(where isWanted: (Reference) -> Bool) -> (reference: Reference, body: UnstoredBody)? {
+        for body in state.withLock({ $0.bodies }).reversed() {
+            if let reference = body.references.first(where: isWanted) { return (reference, body) }
+        }
+        return nil
+    }
+
+    private func admit(_ body: UnstoredBody, as name: ReferenceName, size: Int64) -> Bool {
+        guard state.withLock({ $0.recipient })?.accepts(name, size: size) == true else { return false }
+        return state.withLock { state in
+            func fits() -> Bool {
+                state.bodies.count < Self.countLimit
+                    && state.bodies.reduce(body.capacity) { $0 + $1.capacity } <= Self.memoryLimit
+            }
+            if !fits() { for other in state.bodies where other.isHandedOver { other.release() } }
+            state.bodies.removeAll(where: \.isReleased)
+            guard fits() else { return false }
+            state.bodies.append(body)
+            return true
+        }
+    }
+}
