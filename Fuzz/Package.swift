@@ -153,6 +153,9 @@ let package = Package(
         .executableTarget(
             name: "FuzzCertificate", dependencies: ["AutoTLS", "Certificates", "Gossip"],
             swiftSettings: settings),
+        // The hashes of logins that neighbors send.
+        .target(name: "Access", dependencies: ["Support"], sources: ["Logins"], swiftSettings: settings),
+        .executableTarget(name: "FuzzLogins", dependencies: ["Access"], swiftSettings: settings),
         // The responses of S3 servers, and the segments of a bucket's log.
         .target(
             name: "ObjectStorage", dependencies: ["Support"],
