@@ -103,7 +103,7 @@ final class NodeComponents: Sendable {
         }
         let metrics = Metrics(bandwidth: bandwidth)
         let audit: any AuditLog = auditFile ?? NoAuditLog()
-        let peers = cluster.map { NetworkPeerClient($0.network, store: store) }
+        let peers = cluster.map { NetworkPeerClient($0.network) }
         let deltas = DeltaService(
             directory: folder.deltas, settings: configuration.deltaSettings, limits: .ofThisMachine,
             store: store,

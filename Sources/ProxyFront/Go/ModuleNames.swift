@@ -6,7 +6,7 @@ import Support
 
 /// Describes how the reference names of modules are shared with other nodes. Names are scanned as bytes,
 /// because a node reads all of its names at startup.
-struct ModuleNames: NameSharing {
+struct ModuleNames: StatedNameSharing {
     let prefix = "go/"
 
     /// The files of a version are immutable; queries, lists and `@latest` are mutable.
@@ -19,6 +19,31 @@ struct ModuleNames: NameSharing {
         let kind = file[file.utf8.index(after: dot)...]
         guard kind == "info" || kind == "mod" || kind == "zip" else { return .own }
         return (try? ModuleVersion(file[..<dot])) == nil ? .mutable : .immutable
+    }
+
+    /// Of a version's files, only "not found" is copied by name. Their content is verified like any download.
+    func copy(of name: ReferenceName, in coordinator: FetchCoordinator) -> (any StatedName)? {
+        guard let resource = Self.resource(name) else { return nil }
+        return PlainStatedName(
+            name, isMutable: !resource.isImmutable, keepsRefusals: true,
+            limit: resource.isImmutable ? 0 : resource.limit, contentType: resource.contentType
+        ) { bytes in
+            let isValid = ModuleFileValidator.rejectionReason(to: bytes, as: resource) == nil
+            return isValid && !resource.isImmutable ? bytes : nil
+        }
+    }
+
+    private static func resource(_ name: ReferenceName) -> GoResource? {
+        if let file = ModuleFile(name) { return file.resource }
+        let parts = name.text.dropFirst("go/".count).split(separator: "@", maxSplits: 1)
+        guard parts.count == 2, let module = try? ModulePath(String(parts[0])) else { return nil }
+        let request: GoRequest? =
+            switch parts[1] {
+            case "list": .list(module)
+            case "latest": .latest(module)
+            default: (try? VersionQuery(String(parts[1].dropLast(".info".count)))).map { .info(module, $0) }
+            }
+        return request.flatMap { try? GoResource($0) }.flatMap { $0.name == name ? $0 : nil }
     }
 
     /// Synthesizes a version list from the cached zips that match a checksum database or a pin.

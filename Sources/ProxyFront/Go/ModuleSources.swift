@@ -43,7 +43,7 @@ package struct ModuleSources: Sendable {
     func isFresh(_ resource: GoResource, _ reference: Reference) -> Bool {
         resource.isImmutable
             ? isFinal(resource, reference)
-            : coordinator.age(of: reference) < freshFor(resource) && outage(for: resource.module) == nil
+            : coordinator.isFresh(reference, for: freshFor(resource)) && outage(for: resource.module) == nil
     }
 
     /// Returns the freshness lifetime of a mutable resource.

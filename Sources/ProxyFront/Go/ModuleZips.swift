@@ -33,7 +33,7 @@ struct ModuleZips: Sendable {
             guard case .failure(let failure) = opened else { return opened }
             await note(failure, of: resource)
             guard ModuleSources.verdict(of: failure) == .none else { return opened }
-            var suspected: [String] = []
+            var suspected: UntrustedHolders?
             if ask?.supplier != .anyMember, let peers = coordinator.peers {
                 switch await peers.resolveName(request.name) {
                 case .believed(let statement):
@@ -44,7 +44,8 @@ struct ModuleZips: Sendable {
             }
             // Repeating the "not found" lets clients fall back to their next source, such as version control.
             if let refusal = await refusals.last(of: resource.name) { throw .upstream(.refused(refusal)) }
-            if !suspected.isEmpty, case .upstream(let reason) = failure {
+            if let suspected, case .upstream(let reason) = failure {
+                sources.logger.warning("cannot get \(resource.name) without the upstream: \(suspected)")
                 throw .unvouched(reason, holders: suspected)
             }
             return opened

@@ -245,7 +245,7 @@ struct RequestedFile: NamedResource {
         if resource.kind != .list, let list = try? GoResource(.list(resource.module)) {
             let refusals = PersistentNegativeCache(coordinator: coordinator, logger: sources.logger)
             // Any cached file is newer than that response, so the module has versions by now.
-            if let refusal = await refusals.last(of: list.name),
+            if let refusal = await refusals.last(of: list.name, isPrivate: isPrivate),
                 (try? await CachedModule(resource.module, in: coordinator) { _ in true })?.isEmpty ?? true
             {
                 return refusal
@@ -269,6 +269,7 @@ struct RequestedFile: NamedResource {
         return nil
     }
 
+    var isMutable: Bool { !resource.isImmutable }
     var keepsRefusals: Bool { true }
     var isPrivate: Bool { check.isPrivate(resource.module) }
     var statedLimit: Int64? { resource.limit }

@@ -5,17 +5,27 @@ import RegistryCore
 import Support
 
 /// Describes how the reference names of images are shared with other nodes.
-struct ImageNames: NameSharing {
+struct ImageNames: StatedNameSharing {
     let prefix = Repository.prefix
 
     func kind(of name: ReferenceName) -> SharedName {
         name.text.utf8.contains(UInt8(ascii: "@")) ? .link : .mutable
     }
+
+    func copy(of name: ReferenceName, in coordinator: FetchCoordinator) -> (any StatedName)? {
+        StatedTag(name, in: coordinator)
+    }
+
+    func substitute(for current: Reference, in coordinator: FetchCoordinator) async -> Reference? {
+        guard let stated = StatedTag(current.name, in: coordinator) else { return nil }
+        return await PreviousTagTargets(manifestStore: stated.manifestStore, repository: stated.repository)
+            .substitute(for: current, of: stated.tag)?.tag
+    }
 }
 
 /// Describes how a repository's cached tag and referrer lists are shared with other nodes. If no list was
 /// fetched, one is synthesized from cached content, as for this node's own clients.
-struct ImageListNames: NameSharing {
+struct ImageListNames: StatedNameSharing {
     enum Kind { case tags, referrers }
 
     let list: Kind
@@ -28,6 +38,13 @@ struct ImageListNames: NameSharing {
     }
 
     func kind(of name: ReferenceName) -> SharedName { .mutable }
+
+    func copy(of name: ReferenceName, in coordinator: FetchCoordinator) -> (any StatedName)? {
+        let type = list == .tags ? "text/plain" : MediaType.index
+        return PlainStatedName(name, limit: RepositoryList.statedAtMost, contentType: type) { [list] in
+            list == .tags ? ListEndpoint.storedTags($0) : ListEndpoint.storedReferrers($0)
+        }
+    }
 
     func synthesizer(of name: ReferenceName) -> Synthesis? {
         let subject = name.text.dropFirst(prefix.utf8.count)

@@ -71,7 +71,7 @@ final class ListEndpoint: Sendable {
                     let list = try await source.tags(of: repository, as: requester)
                     return (Self.bytes(ofTags: list.elements), list.access, .upstream(list.origin))
                 },
-                read: { Self.bytes(ofTags: Self.tags($0)) },
+                read: { Self.storedTags($0) },
                 shared: PeerLists.sharedLines,
                 joined: { last in
                     let cached = await self.cachedTags(admitted)
@@ -88,6 +88,9 @@ final class ListEndpoint: Sendable {
         let (entries, hasMore) = names.entries(page) { access.shows($0, of: repository) }
         return Found(entries: entries, hasMore: hasMore, access: content.reference.access, stale: stale)
     }
+
+    /// Converts a peer's list of tags to the stored format.
+    static func storedTags(_ list: [UInt8]) -> [UInt8] { bytes(ofTags: tags(list)) }
 
     /// Drops invalid tags, which cannot be requested and could break the list format.
     private static func bytes(ofTags names: [String]) -> [UInt8] {
@@ -130,10 +133,7 @@ final class ListEndpoint: Sendable {
                     let list = try await source.referrers(of: digest, in: repository, as: requester)
                     return (ReferrersIndex(list.elements).bytes, list.access, .upstream(list.origin))
                 },
-                read: { bytes in
-                    guard let index = try? Manifest(parsing: bytes), index.isIndex else { return nil }
-                    return ReferrersIndex(index.manifests).bytes
-                },
+                read: { Self.storedReferrers($0) },
                 shared: { lists in
                     var known: Set<Digest> = []
                     var shared: [Digest: Descriptor] = [:]
@@ -178,6 +178,12 @@ final class ListEndpoint: Sendable {
         }
         if isFiltered { headers.add("OCI-Filters-Applied", "artifactType") }
         return admitted.given(RegistryResponses.referrers(found.entries, headers: headers), as: found.access)
+    }
+
+    /// Converts a peer's list of referrers to the stored format. Returns nil if the list is invalid.
+    static func storedReferrers(_ list: [UInt8]) -> [UInt8]? {
+        guard let index = try? Manifest(parsing: list), index.isIndex else { return nil }
+        return ReferrersIndex(index.manifests).bytes
     }
 
     private static func descriptors(_ bytes: [UInt8]) -> [Descriptor] {

@@ -43,7 +43,7 @@ final class ManifestEndpoint: Sendable {
         if isHosted, !cached.isPushed(to: admitted.repository.registry) { return nil }
         var tag: Tag?
         if case .tag(let mutable) = reference {
-            guard coordinator.age(of: cached) < admitted.upstream.freshFor(admitted.repository, mutable),
+            guard coordinator.isFresh(cached, for: admitted.upstream.freshFor(admitted.repository, mutable)),
                 !admitted.request.wantsRenewal,
                 AcceptList(admitted.request.headers).accepts(cached.contentType)
             else { return nil }
@@ -122,7 +122,7 @@ final class ManifestEndpoint: Sendable {
             // Do not substitute if the upstream is only slow: the new image's download may be saturating the
             // WAN link.
             if let stale, stale.isNobodyThere || requested.isUnreachable {
-                content = await requested.previous.substitute(for: content, of: tag) ?? content
+                content = await requested.substitute(for: content, of: tag) ?? content
             }
             if content.reference.digest != known {
                 try await access.enforcePolicy(

@@ -35,40 +35,20 @@ struct PreviousTagTargets {
         try? await coordinator.store.reference(repository.previousName(of: tag))
     }
 
-    /// Returns the image to serve instead of `cached`, the tag's current target. Returns nil if the previous
-    /// image is no better, or if `cached` came from an import or from peers' statements.
-    func substitute(for cached: NamedContent, of tag: Tag) async -> NamedContent? {
-        guard case .upstream = cached.reference.origin, let previous = await previous(tag),
-            previous.digest != cached.reference.digest,
-            // A removed image has no link. The client is known to have access to the visibility of `cached`.
+    /// Returns the image to serve instead of the tag's `current` target, with the tag's reference to it. Returns nil if
+    /// the previous image is no better, or if `current` came from an import or from peers' statements.
+    func substitute(for current: Reference, of tag: Tag) async -> (tag: Reference, image: NamedContent)? {
+        guard case .upstream = current.origin, let previous = await previous(tag),
+            previous.digest != current.digest,
+            // A removed image has no link. The client is known to have access to the visibility of `current`.
             let link = await manifestStore.manifest(repository.referenceName(of: previous.digest)),
-            link.reference.access == .public || cached.reference.access == .private,
-            await !isPullable(cached.reference.digest), await isPullable(previous.digest)
+            link.reference.access == .public || current.access == .private,
+            await !isPullable(current.digest), await isPullable(previous.digest)
         else { return nil }
-        return link
+        return (previous, link)
     }
 
-    /// Returns whether the image can be pulled for at least one platform without the upstream. A manifest
-    /// that only peers have is assumed to be complete.
     private func isPullable(_ digest: Digest) async -> Bool {
-        var (graph, absent) = (ImageGraph([digest], isLimited: true), [ReferenceName]())
-        while let node = graph.next() {
-            if node.isAttachment { continue }
-            guard let manifest = try? await coordinator.store.parsedManifest(node.digest) else {
-                if node.parent != nil { absent.append(repository.referenceName(of: node.digest)) }
-                continue
-            }
-            var missing: [ReferenceName] = []
-            for blob in graph.add(manifest, for: node) where !blob.isForeign {
-                guard (try? await coordinator.store.access(of: blob.digest)) == nil else { continue }
-                missing.append(repository.referenceName(of: blob.digest))
-            }
-            if !manifest.isIndex, await cachedByPeers(missing).isSuperset(of: missing) { return true }
-        }
-        return await !cachedByPeers(absent).isEmpty
-    }
-
-    private func cachedByPeers(_ names: [ReferenceName]) async -> Set<ReferenceName> {
-        await coordinator.peers?.cached(names, isVerifiable: true) ?? []
+        await ImageAvailability(coordinator: coordinator, repository: repository).isPullable(digest)
     }
 }

@@ -13,7 +13,7 @@ struct RepositoryList: RegistryResource {
     typealias Given = (bytes: [UInt8], access: Visibility, origin: Origin)
 
     /// The maximum size, in bytes, of a list accepted from peers.
-    private static let statedAtMost: Int64 = 64 << 20
+    static let statedAtMost: Int64 = 64 << 20
 
     let name: ReferenceName
     let contentType: String
@@ -34,10 +34,9 @@ struct RepositoryList: RegistryResource {
         { requester async throws(UpstreamFailure) in _ = try await ask(requester) }
     }
 
-    /// A list from peers is never fresh, so it is merged with cached content on every request.
-    func lifetime(of cached: Reference) -> NamePlan.Lifetime {
-        .limited(freshFor: cached.isFromPeers ? .zero : freshFor)
-    }
+    var isMutable: Bool { true }
+
+    func lifetime(of cached: Reference) -> NamePlan.Lifetime { .limited(freshFor: freshFor) }
 
     func fetch(
         as requester: UpstreamIdentity, over cached: NamedContent?

@@ -235,14 +235,40 @@ struct RequestedManifest: RegistryResource {
         return "the tag no longer exists upstream, and is kept because it is in use"
     }
 
-    /// Clients that look for signatures fail on an image unless they are told that it has none.
-    var keepsRefusals: Bool { if case .tag(let tag) = reference { tag.isOfDigest } else { false } }
+    /// Clients that look for signatures fail on an image unless they are told that it has none. In a cluster, a
+    /// deleted tag must not return from a neighbor that has missed the deletion.
+    var keepsRefusals: Bool {
+        guard case .tag(let tag) = reference else { return false }
+        return tag.isOfDigest || manifests.coordinator.peers != nil
+    }
+
+    /// Returns an image to serve during an outage in place of `current`, if that cannot be pulled.
+    func substitute(for current: NamedContent, of tag: Tag) async -> NamedContent? {
+        let (coordinator, cached) = (manifests.coordinator, current.reference)
+        if let earlier = await previous.substitute(for: cached, of: tag) { return earlier.image }
+        // Once the upstream has confirmed a tag again, machines probably run its image.
+        guard coordinator.peers != nil, cached.origin != .imported,
+            cached.checked.milliseconds - cached.learned.milliseconds < 1000,
+            await !availability.isPullable(cached.digest)
+        else { return nil }
+        return await coordinator.usableContent(of: self, otherThan: cached.digest)
+    }
 
     // MARK: statements of peers
 
-    var statedLimit: Int64? { if case .tag = reference { Manifest.limit } else { nil } }
+    var isMutable: Bool { if case .tag = reference { true } else { false } }
+    var isFixedByPin: Bool { true }
+    var statedLimit: Int64? { isMutable ? Manifest.limit : nil }
+
+    private var availability: ImageAvailability {
+        ImageAvailability(coordinator: manifests.coordinator, repository: repository)
+    }
 
     func link(to digest: Digest) -> ReferenceName { repository.referenceName(of: digest) }
+
+    func isUsable(_ digest: Digest, statedBy peer: PeerName, insteadOf own: Digest?) async -> Bool {
+        await availability.isPullable(digest, statedBy: peer, wherever: own)
+    }
 
     func content(of statement: Reference, _ file: PeerFile) async -> NamedContent? {
         let manifest = manifests.proven(file, statement.digest, of: repository)

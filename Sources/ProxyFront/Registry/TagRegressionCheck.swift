@@ -45,7 +45,7 @@ final class TagRegressionCheck: Sendable {
 extension Reference {
     /// The validator of a cached tag: the `NodeHeaders.tagTime` of the node that hosts it.
     var tagTime: Int64? {
-        get { validator.flatMap { Int64($0) } }
+        get { upstreamValidator.flatMap { Int64($0) } }
         set { validator = newValue.map { "\($0)" } }
     }
 }

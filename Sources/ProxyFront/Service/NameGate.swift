@@ -220,7 +220,7 @@ package struct NameGate: Responder {
         guard let name = guess.reference, let cached = try? await coordinator.store.reference(name) else {
             return false
         }
-        return guess.freshFor.map { coordinator.age(of: cached) < $0 } ?? true
+        return guess.freshFor.map { coordinator.isFresh(cached, for: $0) } ?? true
     }
 
     /// Content that was cached before the node learned names stays available while the parents are unreachable.

@@ -25,6 +25,21 @@ extension WireCheck {
             try WireViolation.check(statement.size >= 0, "a statement of \(statement.size) bytes")
             _ = statement.isSigned
         }
+        if let request = try? StatementRequest(parsing: bytes) {
+            try WireViolation.check(
+                (try? StatementRequest(parsing: request.encoded)) == request, "\(request) changes")
+        }
+        if let name = try? ReferenceName("oci/registry.example/app:1"),
+            let statement = try? NameStatement(parsing: bytes, about: name)
+        {
+            let now = ClockReading(boot: 1, uptime: 0, wall: 0, running: 0)
+            let record = NameRecord(statement.observation, at: now, delay: 1000)
+            try WireViolation.check(
+                (try? NameRecord(parsing: record.encoded)) != nil, "\(record) cannot be read")
+            let own = record.observation(at: now)
+            try WireViolation.check(!own.isNewer(than: own), "\(own) is newer than itself")
+        }
+        _ = try? NameRecord(parsing: bytes)
         _ = try? HandshakeResponse(parsing: bytes)
     }
 

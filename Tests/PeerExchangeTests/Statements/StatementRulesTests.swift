@@ -31,28 +31,45 @@ import enum ChunkStore.Visibility
 
     private struct Answer: Equatable {
         let statement: SignedStatement
-        let signers: [NodeID]
+        let signers: Set<NodeID>
 
         init(_ statement: SignedStatement, _ signers: [NodeID]) {
-            (self.statement, self.signers) = (statement, signers)
+            (self.statement, self.signers) = (statement, Set(signers))
+        }
+    }
+
+    /// Applies the rules to statements of release 0.5.0, which carry only a date.
+    private func verdict(
+        _ statements: [SignedStatement], resolvers: [Int] = [], over own: NameObservation?, wall: Int64
+    ) -> Answer? {
+        let statements = statements.sorted { $0.signer.description < $1.signer.description }
+        let dated = statements.map { statement in
+            StatementRules.Statement(
+                NameStatement(datedOnly: statement.reference).observation,
+                isTrusted: resolvers.contains { members[$0].id == statement.signer }, isNeighbor: true,
+                isSecondHand: false)
+        }
+        return StatementRules.verdict(dated, over: own, wall: wall).map { verdict in
+            let supporters = verdict.supporters.map { statements[$0] }
+            return Answer(supporters[0], supporters.map(\.signer))
         }
     }
 
     private func verdict(
         _ statements: [SignedStatement], resolvers: [Int] = [], heldAgo: TimeInterval? = nil
     ) -> Answer? {
-        StatementRules.verdict(
-            statements, resolvers: Set(resolvers.map { members[$0].id }),
-            over: heldAgo.map { .init(checked: now.addingTimeInterval(-$0), isFromPeers: true) }, now: now
-        ).map { Answer($0.statement, $0.signers) }
+        let own = heldAgo.map { NameObservation(AnswerID(rawValue: 9), datedOnly: wall - Int64($0 * 1000)) }
+        return verdict(statements, resolvers: resolvers, over: own, wall: wall)
     }
+
+    private var wall: Int64 { Int64(now.seconds) * 1000 }
 
     private func signers(_ numbers: Int...) -> [NodeID] { numbers.map { members[$0].id } }
 
     @Test func queriesNameHoldersRegardlessOfProximity() {
         let all = signers(0, 1, 2, 3, 4, 5)
         func asked(_ holders: [NodeID], _ limit: Int) -> [NodeID] {
-            StatementRules.asked(holders: holders, nearest: all, atMost: limit)
+            PeerNetwork.asked(holders: holders, nearest: all, atMost: limit)
         }
         #expect(asked(signers(4, 5), 3) == signers(4, 5, 0))
         #expect(asked([], 3) == signers(0, 1, 2))
@@ -69,21 +86,6 @@ import enum ChunkStore.Visibility
         #expect(verdict([first, second]) == Answer(second, signers(0, 1)))
         // Of three the second newest: the newest alone may say what it likes of the time.
         #expect(verdict([second, first, third]) == Answer(third, signers(0, 2, 1)))
-    }
-
-    @Test func contentIsPublicOnlyIfAllTrustedStatementsAgree() throws {
-        func access(_ statements: [SignedStatement], resolvers: [Int] = []) -> Visibility? {
-            StatementRules.verdict(
-                statements, resolvers: Set(resolvers.map { members[$0].id }), over: nil, now: now)?.access
-        }
-        let (open, closed) = (try says(0, 1, ago: 10), try says(1, 1, ago: 20, .private))
-        #expect(access([open]) == nil)
-        #expect(access([open, try says(2, 1, ago: 30)]) == .public)
-        #expect(access([open, closed]) == .private)
-        #expect(access([open, try says(2, 1, ago: 5, .private)]) == .private)
-        #expect(access([open], resolvers: [0]) == .public)
-        #expect(access([open, closed], resolvers: [0]) == .private)
-        #expect(access([open, try says(1, 2, ago: 20, .private)], resolvers: [0]) == .public)
     }
 
     @Test func trustsSingleResolverAndUsesItsTimestamp() throws {
@@ -110,14 +112,24 @@ import enum ChunkStore.Visibility
         #expect(believed([(1, there, [])]).isEmpty)
     }
 
+    @Test(
+        arguments: [
+            (.trustedInZone, true, 49, true), (.trustedInZone, false, 1, false),
+            (.untrustedInZone, true, 1, false),
+            ([], true, 1, true), ([], true, 2, false), ([.untrustedInZone, .resolver], false, 0, true),
+        ] as [(Roles, Bool, Int, Bool)])
+    func trustsByCertificateAndZone(roles: Roles, isNeighbor: Bool, count: Int, isTrusted: Bool) {
+        #expect(StatementTrust.trusts(roles, isNeighbor: isNeighbor, neighborCount: count) == isTrusted)
+    }
+
     @Test func newestTrustedStatementWins() throws {
         let old = [try says(0, 1, ago: 100), try says(1, 1, ago: 110)]
         let alone = try says(2, 2, ago: 10)
         #expect(verdict(old + [alone]) == Answer(old[1], signers(0, 1)))
         let agrees = try says(3, 2, ago: 105)
         #expect(verdict(old + [alone, agrees]) == Answer(agrees, signers(2, 3)))
-        #expect(verdict(old + [try says(4, 3, ago: 105)], resolvers: [4])?.signers == signers(4))
-        #expect(verdict(old + [try says(4, 3, ago: 115)], resolvers: [4])?.signers == signers(0, 1))
+        #expect(verdict(old + [try says(4, 3, ago: 105)], resolvers: [4])?.signers == Set(signers(4)))
+        #expect(verdict(old + [try says(4, 3, ago: 115)], resolvers: [4])?.signers == Set(signers(0, 1)))
     }
 
     @Test func singleMemberCannotReviveStaleStatement() throws {
@@ -127,26 +139,19 @@ import enum ChunkStore.Visibility
         #expect(verdict([outdated, liar]) == Answer(outdated, signers(2, 3)))
     }
 
-    @Test func countsOnlyNewestStatementPerMember() throws {
-        let twice = [try says(0, 1, ago: 10), try says(0, 1, ago: 20)]
-        #expect(verdict(twice) == nil)
-        let changed = [try says(0, 2, ago: 10), try says(0, 1, ago: 20), try says(1, 1, ago: 30)]
-        #expect(verdict(changed) == nil)
-    }
-
     @Test func olderStatementsDoNotRollBackCachedResult() throws {
         let two = [try says(0, 1, ago: 10), try says(1, 1, ago: 30)]
         #expect(verdict(two, heldAgo: 31) != nil)
         #expect(verdict(two, heldAgo: 30) == nil)
         #expect(verdict(two, heldAgo: 5) == nil)
-        #expect(verdict(two, resolvers: [0], heldAgo: 30)?.signers == signers(0))
+        #expect(verdict(two, resolvers: [0], heldAgo: 30) == Answer(two[0], signers(0, 1)))
     }
 
-    @Test func ownUpstreamResultWinsRegardlessOfAge() throws {
+    @Test func dateAloneNeverReplacesOwnUpstreamResult() throws {
         let two = [try says(0, 1, ago: 10), try says(1, 1, ago: 30)]
-        let own = StatementRules.Cached(checked: .distantPast, isFromPeers: false)
-        #expect(
-            StatementRules.verdict(two, resolvers: Set(signers(0, 1)), over: own, now: now) == nil)
+        let own = NameRecord(AnswerID(rawValue: 9), checked: wall - 86_400_000, isSecondHand: false)
+            .observation(at: ClockReading(boot: 1, uptime: 0, wall: wall, running: 0))
+        #expect(verdict(two, resolvers: [0, 1], over: own, wall: wall) == nil)
     }
 
     @Test func acceptsOnlyMembersOwnStatementForRequestedName() throws {
@@ -171,20 +176,19 @@ import enum ChunkStore.Visibility
         }
     }
 
-    @Test func toleratesAtMostFiveMinutesOfClockSkew() throws {
-        let honest = try says(0, 1, ago: 0)
-        #expect(verdict([honest, try says(1, 1, ago: -StatementRules.lead)]) != nil)
-        #expect(verdict([honest, try says(1, 1, ago: -StatementRules.lead - 1)]) == nil)
-        let ahead = try says(2, 2, ago: -StatementRules.lead - 1)
-        #expect(verdict([ahead], resolvers: [2]) == nil)
+    @Test func statementDatedMoreThanFiveMinutesAheadIsTheLastResort() throws {
+        let (honest, ahead) = (try says(0, 1, ago: 0), try says(2, 2, ago: -301))
+        #expect(verdict([honest, ahead], resolvers: [0, 2])?.statement == honest)
+        #expect(verdict([ahead], resolvers: [2], heldAgo: 1000) == nil)
+        #expect(verdict([try says(2, 2, ago: -300)], resolvers: [2], heldAgo: 1000) != nil)
+        #expect(verdict([ahead], resolvers: [2])?.statement == ahead)
         // One member's time alone moves nothing forward.
         #expect(verdict([honest, try says(1, 1, ago: -200)])?.statement == honest)
     }
 
-    @Test func trustsNothingWhileLocalClockIsInvalid() throws {
-        let two = [try says(0, 1, ago: 10), try says(1, 1, ago: 30)]
-        #expect(
-            StatementRules.verdict(two, resolvers: Set(signers(0, 1)), over: nil, now: nil) == nil)
+    @Test func nodeWithoutClockTakesNewestStatement() throws {
+        let two = [try says(0, 1, ago: 10), try says(1, 2, ago: 30)]
+        #expect(verdict(two, resolvers: [0, 1], over: nil, wall: 5000)?.statement == two[0])
     }
 
     @Test(arguments: 0..<30)
@@ -204,9 +208,8 @@ import enum ChunkStore.Visibility
         }
         guard let expected else { return }
         #expect(expected.signers.contains(expected.statement.signer), "seed \(seed)")
-        #expect(Set(expected.signers).count == expected.signers.count, "seed \(seed)")
         #expect(
-            expected.signers.count >= 2 || resolvers.map { members[$0].id } == expected.signers,
+            expected.signers.count >= 2 || Set(resolvers.map { members[$0].id }) == expected.signers,
             "seed \(seed)")
     }
 }

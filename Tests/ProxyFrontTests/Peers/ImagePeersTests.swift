@@ -152,7 +152,7 @@ import Upstream
         }
     }
 
-    @Test func prefersOwnCachedTagToPeerStatements() async throws {
+    @Test func prefersNewerStatementsToOwnCachedTag() async throws {
         let newer = TestImage("newer", layerSizes: [1000])
         try await cluster(3) { mesh, registry, nodes in
             try await nodes[2].pull("quay.io/team/app", "1", image)
@@ -160,7 +160,7 @@ import Upstream
             for node in nodes.prefix(2) { try await node.pull("quay.io/team/app", "1", newer) }
             registry.goDown()
             nodes[2].clock.advance(seconds: 100_000)
-            #expect(await nodes[2].ask("/v2/quay.io/team/app/manifests/1").body == image.manifest)
+            #expect(await nodes[2].ask("/v2/quay.io/team/app/manifests/1").body == newer.manifest)
         }
     }
 

@@ -58,7 +58,7 @@ import Upstream
             oldestList: oldestList, limits: limits)
         let settings = try RegistryNode.Settings.with {
             $0.access = ScriptedAccess(insiders: ["insider"])
-            $0.peers = { NetworkPeerClient(member.network, store: $0) }
+            $0.peers = { _ in NetworkPeerClient(member.network) }
         }
         try await RegistryNode.running(site.registry, settings) { node in
             // Statements are held against the machine's clock.

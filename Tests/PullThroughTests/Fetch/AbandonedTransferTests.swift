@@ -20,7 +20,6 @@ import Testing
         {
             .peers(body, lease: nil)
         }
-        func resolveName(_ name: ReferenceName) async -> PeerNameResult { .nothing }
         func sentBadData(_ peer: PeerName, what: String) async {}
     }
 

@@ -24,7 +24,6 @@ import Upstream
         {
             .upstream(lease: nil)
         }
-        func resolveName(_ name: ReferenceName) async -> PeerNameResult { .nothing }
         func sentBadData(_ peer: PeerName, what: String) async {}
     }
 

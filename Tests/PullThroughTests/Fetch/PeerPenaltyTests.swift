@@ -31,7 +31,6 @@ import Upstream
         {
             offer.map { .peers(Nothing(peer: $0), lease: Lease()) } ?? .upstream(lease: nil)
         }
-        func resolveName(_ name: ReferenceName) async -> PeerNameResult { .nothing }
         func sentBadData(_ peer: PeerName, what: String) async { named.withLock { $0.append(peer) } }
     }
 

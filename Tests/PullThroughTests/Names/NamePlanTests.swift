@@ -6,16 +6,21 @@ struct NamePlanTests {
     private typealias Cached = NamePlan.Cached
 
     /// Of a name that upstream may change: fresh for a minute.
-    private static func list(_ age: Int, isFromPeers: Bool = false, isImported: Bool = false) -> NamePlan {
-        plan(age, .limited(freshFor: .seconds(60)), isFromPeers: isFromPeers, isImported: isImported)
+    private static func list(_ age: Int, needsRevalidation: Bool = false, isImported: Bool = false)
+        -> NamePlan
+    {
+        plan(
+            age, .limited(freshFor: .seconds(60)), needsRevalidation: needsRevalidation,
+            isImported: isImported)
     }
 
     private static func plan(
-        _ age: Int, _ lifetime: NamePlan.Lifetime, isFromPeers: Bool = false, isImported: Bool = false
+        _ age: Int, _ lifetime: NamePlan.Lifetime, needsRevalidation: Bool = false, isImported: Bool = false
     ) -> NamePlan {
         NamePlan(
             cached: Cached(
-                age: .seconds(age), lifetime: lifetime, isFromPeers: isFromPeers, isImported: isImported))
+                age: .seconds(age), lifetime: lifetime, needsRevalidation: needsRevalidation,
+                isImported: isImported))
     }
 
     private static let nothing = NamePlan(cached: nil)
@@ -23,7 +28,7 @@ struct NamePlanTests {
     @Test(
         arguments: [
             (nothing, .ask), (list(0), .serve), (list(59), .serve), (list(60), .ask),
-            (list(30, isFromPeers: true), .serve), (plan(86_400 * 365, .unlimited()), .serve),
+            (list(30, needsRevalidation: true), .ask), (plan(86_400 * 365, .unlimited()), .serve),
             (plan(0, .unlimited(isVerified: false)), .serveAndAsk),
         ] as [(NamePlan, NamePlan.Step)])
     func choosesActionBeforeUpstreamResponds(plan: NamePlan, step: NamePlan.Step) {
@@ -48,8 +53,9 @@ struct NamePlanTests {
 
     @Test(
         arguments: [
-            (nothing, .none, false, [.statement, .cached, .refusal]), (list(61), .none, false, [.cached]),
-            (list(61, isFromPeers: true), .none, false, [.statement, .cached, .refusal]),
+            (nothing, .none, false, [.statement, .cached, .refusal]),
+            (list(61, isImported: true), .none, false, [.cached]),
+            (list(61), .none, false, [.statement, .cached, .refusal]),
             (nothing, .missing, true, []), (list(61), .missing, true, []),
             (list(61, isImported: true), .missing, false, [.cached]), (nothing, .refused, true, []),
             (list(61), .refused, false, []), (list(61), .refused, true, [.cached]),

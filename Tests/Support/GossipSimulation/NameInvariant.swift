@@ -10,7 +10,11 @@ package struct KeptName: Hashable, Sendable {
     package let checked: Date
     package let isFromPeers: Bool
 
-    var cached: StatementRules.Cached { .init(checked: checked, isFromPeers: isFromPeers) }
+    /// The entry as a node states it that has stored no record.
+    var observation: NameObservation {
+        NameRecord(AnswerID(content), checked: Int64(checked.seconds) * 1000, isSecondHand: isFromPeers)
+            .observation(at: ClockReading(boot: 1, uptime: 0, wall: 0, running: 0))
+    }
 }
 
 /// Names never move back on others' word, which never takes the place of one's own upstream's, and rests on what the
@@ -57,7 +61,9 @@ package struct NameInvariant: Sendable {
         if let before, before.checked >= kept.checked {
             return "\(node) moved name \(name) from \(before.checked) back to \(kept.checked)"
         }
-        if kept.checked > wall.addingTimeInterval(StatementRules.lead) {
+        if before != nil,
+            kept.checked > wall.addingTimeInterval(Double(NameObservation.clockTolerance / 1000))
+        {
             return "\(node) believes of name \(name) what is dated \(kept.checked), at \(wall)"
         }
         var latest: Date?

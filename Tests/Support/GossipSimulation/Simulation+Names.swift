@@ -11,15 +11,16 @@ private final class NameQuestion {
     /// Which start of the node asks.
     let start: Int
     /// What the node held when it asked.
-    let cached: StatementRules.Cached?
+    let cached: KeptName?
     var statements: [SignedStatement] = []
 
     init(name: Int, at node: SimulatedNode) {
-        (self.name, start, cached) = (name, node.starts, node.names[name]?.cached)
+        (self.name, start, cached) = (name, node.starts, node.names[name])
     }
 }
 
 /// Names that may change: upstream moves them, nodes look them up, and ask each other while their upstream is away.
+/// The nodes answer with signed statements, which carry only a date, as those of release 0.5.0 do.
 extension Simulation {
     private static let questionPatience: UInt64 = 1_000_000_000
     private static let questionByteCount = 300
@@ -89,18 +90,22 @@ extension Simulation {
         guard node.status == .running, node.starts == question.start, let core = node.core else { return }
         let wall = node.wall(now)
         let resolvers = core.members(now: node.time(now)).filter { $0.roles.contains(.resolver) }
-        guard
-            let verdict = nameBug.rule(
-                question.statements, Set(resolvers.map(\.node)), question.cached,
-                wall < TrustedClock.build ? nil : wall)
-        else { return }
-        let statement = verdict.statement
-        guard nameBug.overwrites || node.names[name]?.cached.yields(to: statement.checked) ?? true else {
-            return
+        let statements = question.statements.map { statement in
+            StatementRules.Statement(
+                NameStatement(datedOnly: statement.reference).observation,
+                isTrusted: resolvers.contains { $0.node == statement.signer }, isNeighbor: true,
+                isSecondHand: false)
         }
-        let kept = KeptName(content: statement.digest, checked: statement.checked, isFromPeers: true)
+        guard
+            let verdict = nameBug.rule(statements, question.cached?.observation, Int64(wall.seconds) * 1000),
+            nameBug.overwrites || node.names[name] == question.cached
+        else { return }
+        let supporters = verdict.supporters.map { question.statements[$0] }
+        let kept = KeptName(
+            content: supporters[0].digest, checked: Date(seconds: UInt64(verdict.observation.checked / 1000)),
+            isFromPeers: true)
         node.names[name] = kept
-        let honest = verdict.signers.compactMap { population.numbers[$0] }.filter { $0 != liarAboutNames }
+        let honest = supporters.compactMap { population.numbers[$0.signer] }.filter { $0 != liarAboutNames }
         if let wrong = invariants.names.told(kept, of: name, at: number, by: honest, wall: wall) {
             invariants.violate(wrong, at: now)
         }

@@ -162,21 +162,23 @@ private struct Reach: PeerClient {
         return .upstream(lease: mesh.lease(ask, to: node))
     }
 
-    func resolveName(_ name: ReferenceName) async -> PeerNameResult {
-        var found: [(node: Int, reference: Reference)] = []
+    func answers(about name: ReferenceName, orNotFound missing: ReferenceName?, _ survey: PeerSurvey) async
+        -> [PeerAnswer]
+    {
+        var answers: [PeerAnswer] = []
         for (other, content) in mesh.others(than: node) {
-            if let reference = await content.statement(for: name, for: mesh.identity(of: node)) {
-                found.append((other, reference))
-            }
+            let (peer, sent) = (PeerMesh.name(of: other), ClockReading(wall: 0))
+            let reply = await content.statements(.ask(name), for: mesh.identity(of: node), isNeighbor: true)
+            guard case .ok(let bytes) = reply, let statement = try? NameStatement(parsing: bytes, about: name)
+            else { continue }
+            answers.append(
+                PeerAnswer(
+                    statement, from: peer, label: peer.text, isNeighbor: true,
+                    remedy: mesh.faults(of: other).roles.contains(.resolver) ? nil : .grantResolver,
+                    sent: sent))
         }
-        for (other, reference) in found {
-            let agreeing = found.filter { $0.reference.digest == reference.digest }.map(\.node)
-            if agreeing.count >= 2 || mesh.faults(of: other).roles.contains(.resolver) {
-                await mesh.faults(of: node).meanwhile?()
-                return .believed(PeerStatement(reference, signers: agreeing.map(PeerMesh.name)))
-            }
-        }
-        return found.isEmpty ? .nothing : .suspected(found.map { PeerMesh.name(of: $0.node).text })
+        await mesh.faults(of: node).meanwhile?()
+        return answers
     }
 
     func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> {
@@ -216,8 +218,9 @@ private struct Reach: PeerClient {
     func whole(_ ask: ContentRequest, limit: Int, at peer: PeerName) async -> PeerFile? {
         for (other, content) in mesh.others(than: node) where PeerMesh.name(of: other) == peer {
             guard case .cached(let body) = await content.find(ask, for: mesh.identity(of: node)),
-                let size = body.metadata.size, size <= limit, let bytes = try? await body.read(0..<size)
+                let size = body.metadata.size, size <= limit, var bytes = try? await body.read(0..<size)
             else { continue }
+            if mesh.faults(of: other).badDataCount { bytes[bytes.count / 2] ^= 1 }
             return PeerFile(bytes: bytes, metadata: body.metadata, peer: peer)
         }
         return nil

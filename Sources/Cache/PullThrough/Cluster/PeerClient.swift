@@ -1,4 +1,5 @@
 import ChunkStore
+import Gossip
 import PeerExchange
 import Support
 
@@ -20,9 +21,16 @@ package protocol PeerClient: Sendable {
     func choose(_ ask: ContentRequest, having present: [Range<Int64>], localZoneFailed: Bool) async
         -> PeerChoice
 
-    /// Resolves a mutable name from the signed statements of peers, if the statement rules accept them.
-    /// Called only while this node's upstream is unreachable.
-    func resolveName(_ name: ReferenceName) async -> PeerNameResult
+    /// Returns the statements of peers about a name, trusted or not.
+    /// - Parameter missing: the name of the name's "not found" entry, if such answers are wanted.
+    func answers(about name: ReferenceName, orNotFound missing: ReferenceName?, _ survey: PeerSurvey) async
+        -> [PeerAnswer]
+
+    /// Tells the neighbors that have an answer for a name what this node's upstream has just answered.
+    func announce(_ answer: AnswerID, for name: ReferenceName, orNotFound missing: ReferenceName?) async
+
+    /// Returns whether this node trusts a peer's statement on its own.
+    func trusts(_ peer: PeerName) -> Bool
 
     /// Returns those of the immutable `names` whose content is currently available from peers.
     /// - Parameter isVerifiable: whether the content can be verified. If not, the statement rules decide
@@ -65,6 +73,14 @@ package protocol PeerClient: Sendable {
 }
 
 extension PeerClient {
+    package func answers(about name: ReferenceName, orNotFound missing: ReferenceName?, _ survey: PeerSurvey)
+        async
+        -> [PeerAnswer]
+    { [] }
+    package func announce(_ answer: AnswerID, for name: ReferenceName, orNotFound missing: ReferenceName?)
+        async
+    {}
+    package func trusts(_ peer: PeerName) -> Bool { false }
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> { [] }
     package var own: PeerName? { nil }
     package var members: [PeerMember] { [] }
@@ -82,14 +98,6 @@ extension PeerClient {
     package func statements(of name: ReferenceName) async -> [PeerStatement] { [] }
     package func whole(_ request: ContentRequest, limit: Int, at peer: PeerName) async -> PeerFile? { nil }
 
-    /// Fetches the object that a statement refers to. Falls back to the signer, because gossip may not yet
-    /// have announced an object that the signer has just stored.
-    func whole(_ request: ContentRequest, limit: Int, of statement: PeerStatement) async -> PeerFile? {
-        if let file = await whole(request, limit: limit) { return file }
-        guard let signer = statement.signers.first else { return nil }
-        return await whole(request, limit: limit, at: signer)
-    }
-
     package func whole(_ request: ContentRequest, limit: Int) async -> PeerFile? {
         await whole(request, limit: limit, waits: true)
     }
@@ -100,6 +108,9 @@ package struct PeerName: Hashable, Sendable, CustomStringConvertible {
     package let text: String
 
     package init(_ text: String) { self.text = text }
+
+    /// Creates the name from a node's key, without the `NodeID` prefix.
+    package init(_ node: NodeID) { self.init(String(node.description.dropFirst(NodeID.prefix.count))) }
 
     /// The origin of content that only this peer vouches for.
     package var origin: Origin { .peers([text]) }
@@ -183,8 +194,7 @@ extension PeerBody {
 package enum PeerNameResult: Sendable {
     case nothing
     case believed(PeerStatement)
-    /// The display names of peers that have the name cached, but whose statements are not sufficient.
-    case suspected([String])
+    case suspected(UntrustedHolders)
 }
 
 /// The result of applying the statement rules to the statements about a mutable name.

@@ -41,7 +41,7 @@ package struct SharedNames: Sendable {
 
     var prefixes: [String] { protocols.map(\.prefix) }
 
-    private func sharing(_ name: ReferenceName) -> (any NameSharing)? {
+    func sharing(_ name: ReferenceName) -> (any NameSharing)? {
         protocols.first { name.text.hasPrefix($0.prefix) }
     }
 

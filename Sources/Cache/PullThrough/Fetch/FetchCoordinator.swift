@@ -25,6 +25,7 @@ public final class FetchCoordinator: Sendable {
     package let unstored = UnstoredContent()
     /// The bodies for which peers sent bad data that was relayed. No copy can be stored to replace it.
     let badlyRelayed = Mutex(ExpiringCache<ReferenceName, Void>(limit: 256))
+    private let answerLocks = (0..<64).map { _ in AsyncMutex() }
     private let downloads = Mutex<[DownloadKey: Download]>([:])
     /// The digests of finished downloads that peers knew only by their transfer ID.
     private let publishedFlights = Mutex(ExpiringCache<[UInt8], Digest>(limit: 256))
@@ -65,6 +66,11 @@ public final class FetchCoordinator: Sendable {
     public var inFlight: [ReferenceName] { downloads.withLock { $0.values.map(\.request.name) } }
 
     var runningFlights: [Download] { downloads.withLock { Array($0.values) } }
+
+    /// Returns the lock under which a mutable name's answer is read and replaced.
+    func answerLock(for name: ReferenceName) -> AsyncMutex {
+        answerLocks[Int(name.hashValue.magnitude % UInt(answerLocks.count))]
+    }
 
     /// The number of transfers that are parked, waiting for a reader.
     public var parkedCount: Int { parkedFlights.withLock { $0.count { $0.current == nil } } }

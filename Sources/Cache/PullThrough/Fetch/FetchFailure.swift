@@ -5,7 +5,7 @@ import Upstream
 public enum FetchFailure: Error, Sendable, Equatable, CustomStringConvertible {
     case upstream(UpstreamFailure)
     /// Upstream failed, and the named peers have the content, but their statements are not sufficient.
-    case unvouched(UpstreamFailure, holders: [String])
+    case unvouched(UpstreamFailure, holders: UntrustedHolders)
     /// Upstream failed, and the peers that have the content were busy.
     case holdersBusy(UpstreamFailure)
     /// The bytes did not match their name and were discarded.
@@ -24,7 +24,7 @@ public enum FetchFailure: Error, Sendable, Equatable, CustomStringConvertible {
         switch self {
         case .upstream(let failure): failure.description
         case .unvouched(let failure, let holders):
-            "\(failure); \(Self.remedy(holders))"
+            "\(failure); \(holders)"
         case .holdersBusy(let failure): "the peers that have the content are busy, and \(failure)"
         case .mismatch(let what): what
         case .bytesDiffer(let first, let second, let at):
@@ -34,14 +34,6 @@ public enum FetchFailure: Error, Sendable, Equatable, CustomStringConvertible {
         case .notCached: "not cached, and the request forbids fetching from upstream"
         case .cancelled: "the transfer was canceled: no client is waiting for it"
         }
-    }
-
-    private static func remedy(_ holders: [String]) -> String {
-        let who = holders.joined(separator: " and ")
-        let why = holders.count == 1 ? "a single peer is not trusted" : "the peers do not agree on its digest"
-        return
-            "\(who) \(holders.count == 1 ? "has" : "have") it cached, but \(why): to trust one peer alone, run "
-            + "`edgenode cluster grant \(holders[0]) resolver` on the node with the cluster's root key"
     }
 
     package init(_ error: any Error) {

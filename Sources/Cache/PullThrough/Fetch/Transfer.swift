@@ -439,7 +439,7 @@ struct Transfer {
             await download.judgeSuspected(by: ingest)
         }
         let reference = reference(digest, size: size, verdict)
-        if request.isStated, !(await coordinator.mayKeep(stated: reference)) { return await ingest.abandon() }
+        if request.isStated, await !mayKeepStated() { return await ingest.abandon() }
         do {
             let names = download.state.withLock { $0.otherNames }
             if request.expected == nil { coordinator.notePublished(download.transferID, as: digest) }
@@ -451,6 +451,13 @@ struct Transfer {
             // The readers have a verified body. Only the next request must fetch it again.
             coordinator.logCacheFailure(request.name, because: error)
             await ingest.abandon()
+        }
+    }
+
+    /// Whether a body that only peers vouch for may be stored. The upstream may have recovered in the meantime.
+    private func mayKeepStated() async -> Bool {
+        do { return try await coordinator.store.reference(request.name)?.isFromPeers ?? true } catch {
+            return false
         }
     }
 

@@ -1,3 +1,4 @@
+import ChunkStore
 import Gossip
 import Support
 
@@ -19,6 +20,15 @@ extension FetchCoordinator {
     /// no request to an upstream.
     /// - Parameter name: a mutable name, or the name of a "not found" entry.
     package func adopt(_ name: ReferenceName, from node: NodeID, names: SharedNames) async -> NameAdoption {
-        .failed("\(name) cannot be copied")
+        let name = NegativeEntryNames.subject(of: name) ?? name
+        guard let subject = names.stated(name)?.copy(of: name, in: self),
+            let resolver = NameResolver(subject, in: self, copyingFrom: PeerName(node))
+        else { return .failed("\(name) is not a name that peers resolve") }
+        switch await StoreUse.unrecorded({ await resolver.resolve() }) {
+        case .found(_, let isStored), .notFound(_, let isStored):
+            return isStored ? .stored : .failed("\(name) has changed meanwhile, or cannot be stored")
+        case .unchanged(let reason): return reason
+        case .untrusted: return .notTrusted
+        }
     }
 }

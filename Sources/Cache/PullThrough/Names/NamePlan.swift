@@ -16,16 +16,16 @@ package struct NamePlan: Sendable, Equatable {
         /// The time since upstream last confirmed the entry.
         package var age: Duration
         package var lifetime: Lifetime
-        /// Whether the entry came from peers and was never confirmed by upstream.
-        package var isFromPeers = false
+        /// Whether the entry came from peers, or a neighbor has reported a later response.
+        package var needsRevalidation = false
         /// Whether the entry was imported from files, regardless of what upstream has.
         package var isImported = false
 
         package init(
-            age: Duration, lifetime: Lifetime, isFromPeers: Bool = false, isImported: Bool = false
+            age: Duration, lifetime: Lifetime, needsRevalidation: Bool = false, isImported: Bool = false
         ) {
             (self.age, self.lifetime) = (age, lifetime)
-            (self.isFromPeers, self.isImported) = (isFromPeers, isImported)
+            (self.needsRevalidation, self.isImported) = (needsRevalidation, isImported)
         }
 
         /// Marks the entry as expired, unless it is immutable.
@@ -37,7 +37,7 @@ package struct NamePlan: Sendable, Equatable {
         package var isFresh: Bool {
             switch lifetime {
             case .unlimited: true
-            case .limited(let freshFor): age < freshFor
+            case .limited(let freshFor): age < freshFor && !needsRevalidation
             }
         }
     }
@@ -81,7 +81,7 @@ package struct NamePlan: Sendable, Equatable {
 
     /// A substitute for upstream's response.
     package enum FallbackSource: Sendable, Equatable {
-        /// Peers' statements about what their upstreams returned recently.
+        /// A trusted statement of a peer, if it is newer than the node's own answer.
         case statement
         /// The cached entry, or content synthesized from other cached content.
         case cached
@@ -96,8 +96,7 @@ package struct NamePlan: Sendable, Equatable {
         switch verdict {
         case .missing: cached?.isImported == true ? [.cached] : []
         case .refused: cached != nil && asNode ? [.cached] : []
-        // This node's own last response takes precedence over peers' statements.
-        case .none: cached?.isFromPeers ?? true ? [.statement, .cached, .refusal] : [.cached]
+        case .none: cached?.isImported == true ? [.cached] : [.statement, .cached, .refusal]
         }
     }
 }

@@ -79,7 +79,7 @@ package final class NamePuller: Sendable {
         let isSlow = isSlow(resource) || cached != nil && resource.isSilent && !resource.isUnreachable
         let step = plan.step(mayAsk: mayAsk, isSlow: isSlow)
         if step == .ask {
-            var suspected: [String] = []
+            var suspected: UntrustedHolders?
             if cached == nil, resource.isLongUnreachable || resource.isSilent,
                 let answer = await substitute(
                     for: resource, nil, plan, .none,
@@ -109,6 +109,10 @@ package final class NamePuller: Sendable {
         if plan.cached?.isFresh == true { return .found(cached, stale: nil) }
         guard isSlow || resource.isUnreachable else { return stale(cached, outage: nil) }
         let outage = "\(Upstream.displayName(resource.upstream)) \(isSlow ? "timed out" : "failed") recently"
+        var suspected: UntrustedHolders?
+        if mayAsk, let answer = await substitute(for: resource, cached, plan, .none, outage, &suspected) {
+            return answer
+        }
         return stale(await resource.completed(cached) ?? cached, outage: outage)
     }
 
@@ -124,7 +128,7 @@ package final class NamePuller: Sendable {
         case .failure(let reason): failure = reason
         }
         let verdict = resource.verdict(of: failure)
-        var suspected: [String] = []
+        var suspected: UntrustedHolders?
         if let answer = await substitute(
             for: resource, cached, plan, verdict, "\(failure)", asNode: reply.requester == .node, &suspected)
         {
@@ -139,7 +143,8 @@ package final class NamePuller: Sendable {
                 return stale(cached, outage: warning)
             }
         }
-        if !suspected.isEmpty, case .upstream(let reason) = failure {
+        if let suspected, case .upstream(let reason) = failure {
+            logger.warning("cannot resolve \(resource.name) without the upstream: \(suspected)")
             return .failed(.unvouched(reason, holders: suspected))
         }
         return .failed(failure)
@@ -149,38 +154,62 @@ package final class NamePuller: Sendable {
     /// - Parameter suspected: set to the peers whose statements were not trusted.
     private func substitute(
         for resource: some NamedResource, _ cached: NamedContent?, _ plan: NamePlan,
-        _ verdict: NamePlan.Verdict, _ outage: String, asNode: Bool = true, _ suspected: inout [String]
+        _ verdict: NamePlan.Verdict, _ outage: String, asNode: Bool = true,
+        _ suspected: inout UntrustedHolders?
     ) async -> NamedResult? {
+        var cached = cached
         for resort in plan.fallbackSources(after: verdict, asNode: asNode) {
             switch resort {
             case .statement:
-                switch await ActiveLeases.during({ await stated(resource) }) {
-                case .found(let content):
+                guard let resolver = NameResolver(resource, in: coordinator) else { continue }
+                switch await resolver.resolve() {
+                case .found(let content, let isStored):
+                    if isStored { resource.stored(content, as: nil) }
                     return stale(await resource.completed(content) ?? content, outage: outage)
-                case .suspected(let holders):
+                case .notFound(let refusal, _):
+                    if let content = await resource.completed(nil) { return stale(content, outage: outage) }
+                    return notFound(refusal, resource, outage)
+                case .untrusted(let holders):
                     if cached == nil, let content = await ActiveLeases.during({ await shared(resource) }) {
                         return stale(await resource.completed(content) ?? content, outage: outage)
                     }
                     suspected = holders
-                case .nothing: break
+                case .unchanged: cached = await current(cached, of: resource)
                 }
             case .cached:
                 if let content = await resource.completed(cached) { return stale(content, outage: outage) }
             case .refusal:
-                var refusal = resource.keepsRefusals ? await refusals.last(of: resource.name) : nil
-                if refusal == nil { refusal = await resource.inferredNotFound() }
-                // If peers have the resource but are not trusted, the client must be told that instead.
-                if refusal == nil, resource.keepsRefusals, suspected.isEmpty {
-                    refusal = await ActiveLeases.during {
-                        await refusals.stated(of: resource.name, isPrivate: resource.isPrivate)
-                    }
+                var refusal: UpstreamErrorResponse?
+                if resource.keepsRefusals {
+                    refusal = await refusals.last(of: resource.name, isPrivate: resource.isPrivate)
                 }
-                guard let refusal else { continue }
-                logger.notice("serving a cached not-found response for \(resource.name): \(outage)")
-                return .failed(.upstream(.refused(refusal)), isKept: true)
+                if refusal == nil { refusal = await resource.inferredNotFound() }
+                if let refusal { return notFound(refusal, resource, outage) }
             }
         }
         return nil
+    }
+
+    /// Returns the node's content for a name after the peers were asked, during which another request or a copy
+    /// may have replaced `cached`. Returns nil if the node's answer is "not found".
+    private func current(_ cached: NamedContent?, of resource: some NamedResource) async -> NamedContent? {
+        guard resource.isMutable, let own = try? await coordinator.ownAnswer(for: resource.name) else {
+            return cached
+        }
+        if own.isNotFound { return nil }
+        // The client is known to have access to the visibility of `cached`.
+        guard own.reference.digest != cached?.reference.digest,
+            let content = await coordinator.content(resource.name),
+            content.reference.access == .public || cached?.reference.access == .private
+        else { return cached }
+        return content
+    }
+
+    private func notFound(_ refusal: UpstreamErrorResponse, _ resource: some NamedResource, _ outage: String)
+        -> NamedResult
+    {
+        logger.notice("serving a cached not-found response for \(resource.name): \(outage)")
+        return .failed(.upstream(.refused(refusal)), isKept: true)
     }
 
     private func plan(_ resource: some NamedResource, _ cached: NamedContent?) -> NamePlan {
@@ -189,7 +218,7 @@ package final class NamePuller: Sendable {
                 NamePlan.Cached(
                     age: coordinator.age(of: cached.reference),
                     lifetime: resource.lifetime(of: cached.reference),
-                    isFromPeers: cached.reference.isFromPeers,
+                    needsRevalidation: cached.reference.needsRevalidation,
                     isImported: cached.reference.origin == .imported)
             })
     }
@@ -313,8 +342,13 @@ package final class NamePuller: Sendable {
         do throws(FetchFailure) {
             let content = try await resource.fetch(as: requester, over: cached)
             misses.forget(resource.name)
-            if await keep(content) { resource.stored(content, as: requester) }
-            if resource.keepsRefusals { await refusals.forget(resource.name) }
+            let isStored = await record(AnswerID(content.reference.digest), of: resource, since: start) {
+                record in
+                let isStored = await coordinator.keep(content.recorded(record, under: resource.name))
+                if resource.keepsRefusals { await refusals.forget(resource.name) }
+                return isStored
+            }
+            if isStored { resource.stored(content, as: requester) }
             return .success(content)
         } catch {
             if resource.verdict(of: error) == .missing, case .upstream(.refused(let refusal)) = error {
@@ -323,45 +357,24 @@ package final class NamePuller: Sendable {
                 // A client's own credentials may grant less access than those of others.
                 let isClients = if case .client = requester { true } else { false }
                 if resource.keepsRefusals, !isClients {
-                    await refusals.keep(refusal, of: resource.name, isPrivate: resource.isPrivate)
+                    _ = await record(.notFound, of: resource, since: start) { record in
+                        await refusals.keep(
+                            refusal, of: resource.name, isPrivate: resource.isPrivate, record: record)
+                        return true
+                    }
                 }
             }
             return .failure(error)
         }
     }
 
-    private enum Stated: Sendable {
-        case found(NamedContent)
-        /// These peers have the name cached, but their statements are not sufficient.
-        case suspected([String])
-        case nothing
-    }
-
-    /// Resolves the name from peers' statements about what their upstreams returned.
-    private func stated(_ resource: some NamedResource) async -> Stated {
-        guard let limit = resource.statedLimit, let peers = coordinator.peers else { return .nothing }
-        let statement: PeerStatement
-        switch await peers.resolveName(resource.name) {
-        case .nothing: return .nothing
-        case .suspected(let holders): return .suspected(holders)
-        case .believed(let believed): statement = believed
-        }
-        let digest = statement.reference.digest
-        let ask = ContentRequest(.blob(digest), under: resource.link(to: digest))
-        guard let file = await peers.whole(ask, limit: Int(limit), of: statement) else { return .nothing }
-        guard Digest(digest.algorithm, of: file.bytes) == digest else {
-            await peers.sentBadData(file.peer, what: "digest mismatch for \(ask)")
-            return .nothing
-        }
-        guard var content = await resource.content(of: statement.reference, file) else { return .nothing }
-        content.reference.learned = statement.reference.learned
-        content.reference.checked = statement.reference.checked
-        content.reference.origin = statement.origin
-        if await coordinator.mayKeep(stated: content.reference), await keep(content) {
-            resource.stored(content, as: nil)
-        }
-        logger.notice("resolved \(resource.name) to \(digest) according to \(statement.origin)")
-        return .found(content)
+    /// Stores upstream's response through `write`, with a record if the name is mutable.
+    private func record(
+        _ answer: AnswerID, of resource: some NamedResource, since start: ContinuousClock.Instant,
+        write: (NameRecord?) async -> Bool
+    ) async -> Bool {
+        guard resource.isMutable else { return await write(nil) }
+        return await coordinator.recordUpstream(answer, for: resource.name, since: start, write: write)
     }
 
     /// Returns the entries that several peers' lists have in common. The lists were fetched at different
@@ -389,36 +402,17 @@ package final class NamePuller: Sendable {
         (content.reference.learned, content.reference.checked) = (oldest.learned, oldest.checked)
         return content
     }
-
-    /// Stores content. A failure is only logged, because the content is served anyway.
-    /// - Returns: whether the content was stored.
-    private func keep(_ content: NamedContent) async -> Bool {
-        let references = [content.reference] + content.others
-        do {
-            guard case .bytes(let bytes) = content.object.body, content.source != .local else {
-                // The references are visible when this returns, so the next request does not go to upstream
-                // again.
-                for reference in references { try await coordinator.store.setReference(reference) }
-                return true
-            }
-            try await coordinator.store.keep(
-                bytes, expecting: content.reference.digest, references: references, sync: false)
-            // Audit only content that is subject to verification. Lists and query results are transient.
-            if let proven = references.first(where: { $0.verified != .notApplicable }) {
-                coordinator.audit.record(.stored(proven, digest: proven.digest))
-            }
-            return true
-        } catch {
-            coordinator.logCacheFailure(content.reference.name, because: error)
-            if case .bytes(let bytes) = content.object.body, content.source == .upstream {
-                coordinator.unstored.handOver(bytes, as: references)
-            }
-            return false
-        }
-    }
 }
 
 extension NamedContent {
+    /// Returns the content with `record` in its reference for `name`.
+    fileprivate func recorded(_ record: NameRecord?, under name: ReferenceName) -> NamedContent {
+        var content = self
+        if reference.name == name { content.reference.record = record }
+        for index in others.indices where others[index].name == name { content.others[index].record = record }
+        return content
+    }
+
     /// The content as served to requests that joined another request's fetch.
     fileprivate var joined: NamedContent {
         var content = self

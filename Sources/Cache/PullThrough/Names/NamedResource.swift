@@ -3,8 +3,7 @@ import Support
 import Upstream
 
 /// The protocol-specific part of a request for a small named resource. `NamePuller` does the rest.
-package protocol NamedResource: Sendable {
-    var name: ReferenceName { get }
+package protocol NamedResource: StatedName {
     /// The upstream of the resource. Clients do not wait for an upstream that timed out recently.
     var upstream: String { get }
     /// Whether upstream is considered down, so that no request would be sent to it now.
@@ -58,26 +57,9 @@ package protocol NamedResource: Sendable {
     /// Returns a "not found" response if other cached content proves that the resource does not exist.
     func inferredNotFound() async -> UpstreamErrorResponse?
 
-    /// Whether "not found" responses are persisted for use during an outage.
-    var keepsRefusals: Bool { get }
-
-    /// Whether the name is private regardless of upstream's response.
-    var isPrivate: Bool { get }
-
-    /// The maximum size in bytes of content accepted on peers' statements; nil if statements are not used for
-    /// this name.
-    var statedLimit: Int64? { get }
-
-    /// Returns the name under which peers serve the bytes that a statement refers to.
-    func link(to digest: Digest) -> ReferenceName
-
     /// A function that merges lists into the entries that at least two of them share, or returns nil if there
     /// are none. Nil if the resource is not a list.
     var sharing: (([[UInt8]]) -> [UInt8]?)? { get }
-
-    /// Returns the content that a statement refers to.
-    /// - Parameter file: the bytes from a peer, already verified against the stated digest.
-    func content(of statement: Reference, _ file: PeerFile) async -> NamedContent?
 }
 
 extension NamedResource {
@@ -92,10 +74,5 @@ extension NamedResource {
     package func stored(_ content: NamedContent, as requester: UpstreamIdentity?) {}
     package func gone(_ cached: NamedContent, for requester: UpstreamIdentity) async -> String? { nil }
     package func completed(_ cached: NamedContent?) async -> NamedContent? { cached }
-    package var keepsRefusals: Bool { false }
-    package var isPrivate: Bool { false }
-    package var statedLimit: Int64? { nil }
-    package func link(to digest: Digest) -> ReferenceName { name }
     package var sharing: (([[UInt8]]) -> [UInt8]?)? { nil }
-    package func content(of statement: Reference, _ file: PeerFile) async -> NamedContent? { nil }
 }

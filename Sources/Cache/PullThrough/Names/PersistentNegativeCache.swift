@@ -8,11 +8,12 @@ import Upstream
 ///
 /// To find a package, the go command requests every prefix of its path as a module, and continues only if all
 /// other prefixes are "not found". Without this cache, an offline node could not serve a module that it has
-/// cached in full. Cached content takes precedence over a negative entry and removes it, because the content
-/// may later be evicted.
+/// cached in full. Content that arrives later removes a negative entry, because the content may be evicted.
 package struct PersistentNegativeCache: Sendable {
     /// The maximum size of a stored error body, in bytes. Public proxies send less than half of this.
     static let bodyLimit = 1024
+    /// In an entry, the status code precedes the body.
+    static let entryLimit = bodyLimit + 4
 
     let coordinator: FetchCoordinator
     let logger: Logger
@@ -27,22 +28,33 @@ package struct PersistentNegativeCache: Sendable {
     package func keep(
         _ refusal: UpstreamErrorResponse, of resource: ReferenceName, isPrivate: Bool = false
     ) async {
+        await keep(refusal, of: resource, isPrivate: isPrivate, record: nil)
+    }
+
+    /// - Parameter record: the record of a mutable name in a cluster, which is stored even for the same response.
+    func keep(
+        _ refusal: UpstreamErrorResponse, of resource: ReferenceName, isPrivate: Bool, record: NameRecord?
+    )
+        async
+    {
         guard refusal.body.count <= Self.bodyLimit else { return }
         do {
             let bytes = Array("\(refusal.status)\n".utf8) + refusal.body
             let name = try Self.name(resource)
             let digest = Digest(of: bytes)
-            if let cached = try await coordinator.store.reference(name), cached.digest == digest,
+            if record == nil, let cached = try await coordinator.store.reference(name),
+                cached.digest == digest,
                 !cached.isFromPeers,
                 cached.access == .private || !isPrivate
             {
                 return
             }
             let now = coordinator.clock.now
-            let reference = Reference(
+            var reference = Reference(
                 name: name, digest: digest, size: Int64(bytes.count), learned: now, checked: now,
                 origin: .upstream(refusal.upstream), contentType: refusal.contentType,
                 access: isPrivate || refusal.authenticated ? .private : .public)
+            reference.record = record
             try await coordinator.store.keep(bytes, as: reference, sync: false)
         } catch {
             logger.debug("failed to cache the response of \(refusal.upstream) for \(resource): \(error)")
@@ -61,39 +73,17 @@ package struct PersistentNegativeCache: Sendable {
     }
 
     /// Returns upstream's last "not found" response for a name, or nil if there is none.
-    package func last(of resource: ReferenceName) async -> UpstreamErrorResponse? {
+    /// - Parameter isPrivate: whether the name is private on this node. A peer's public response then comes from
+    ///   an upstream other than the one that has the resource, and is ignored.
+    package func last(of resource: ReferenceName, isPrivate: Bool = false) async -> UpstreamErrorResponse? {
         guard let name = try? Self.name(resource), let cached = await coordinator.content(name),
-            case .bytes(let bytes) = cached.object.body
+            case .bytes(let bytes) = cached.object.body,
+            !isPrivate || !cached.reference.isFromPeers || cached.reference.access == .private
         else { return nil }
         return Self.refusal(bytes, cached.reference)
     }
 
-    /// Returns the "not found" response that peers' upstreams gave for a name, if their statements are
-    /// trusted, and stores it.
-    /// - Parameter isPrivate: whether the name is private on this node. A public statement then comes from an
-    ///   upstream other than the one that has the resource, and is ignored.
-    package func stated(of resource: ReferenceName, isPrivate: Bool) async -> UpstreamErrorResponse? {
-        guard let peers = coordinator.peers, let name = try? Self.name(resource),
-            case .believed(let statement) = await peers.resolveName(name),
-            statement.reference.access == .private || !isPrivate
-        else { return nil }
-        var reference = statement.reference
-        reference.origin = statement.origin
-        let ask = ContentRequest(.blob(reference.digest), under: name)
-        // The body is preceded by the status code.
-        guard let file = await peers.whole(ask, limit: Self.bodyLimit + 4, of: statement) else { return nil }
-        guard Digest(reference.digest.algorithm, of: file.bytes) == reference.digest else {
-            await peers.sentBadData(file.peer, what: "digest mismatch for \(ask)")
-            return nil
-        }
-        guard let refusal = Self.refusal(file.bytes, reference), refusal.isNotFound else { return nil }
-        do { try await coordinator.store.keep(file.bytes, as: reference, sync: false) } catch {
-            logger.debug("failed to cache the response of \(reference.origin) for \(resource): \(error)")
-        }
-        return refusal
-    }
-
-    private static func refusal(_ bytes: [UInt8], _ reference: Reference) -> UpstreamErrorResponse? {
+    static func refusal(_ bytes: [UInt8], _ reference: Reference) -> UpstreamErrorResponse? {
         guard let end = bytes.firstIndex(of: UInt8(ascii: "\n")),
             let status = Int(String(decoding: bytes[..<end], as: UTF8.self))
         else { return nil }
@@ -118,6 +108,9 @@ package struct NegativeEntryNames: NameSharing {
     package init() {}
 
     package func kind(of name: ReferenceName) -> SharedName { .mutable }
+
+    /// Returns the name of the negative entry for `name`, or nil if that would be too long.
+    static func entry(for name: ReferenceName) -> ReferenceName? { try? ReferenceName(start + name.text) }
 
     /// Returns the name that a negative entry is about, or nil if `name` is not a negative entry.
     static func subject(of name: ReferenceName) -> ReferenceName? {

@@ -7,11 +7,11 @@ import Synchronization
 /// The `PeerClient` that reaches peers over the network.
 package final class NetworkPeerClient: PeerClient {
     private let network: PeerNetwork
-    private let store: ChunkStore
+    private let exchange: StatementExchange
     private let remoteStatements = Mutex(RemoteStatementCache())
 
-    package init(_ network: PeerNetwork, store: ChunkStore) {
-        (self.network, self.store) = (network, store)
+    package init(_ network: PeerNetwork) {
+        (self.network, exchange) = (network, StatementExchange(network))
     }
 
     package func whole(_ request: ContentRequest, limit: Int, waits: Bool) async -> PeerFile? {
@@ -37,20 +37,20 @@ package final class NetworkPeerClient: PeerClient {
         NetworkBody(transfer: transfer, remoteHolder: network.isInOtherZone(node) ? PeerName(node) : nil)
     }
 
-    package func resolveName(_ name: ReferenceName) async -> PeerNameResult {
-        let cached: Reference?
-        // An unreadable reference may be this node's own upstream response, which statements must not
-        // replace.
-        do { cached = try await store.reference(name) } catch { return .nothing }
-        let (verdict, suspected) = await network.resolveName(name, over: cached.map { .init($0) })
-        guard let verdict else {
-            // If a reference from peers is cached, it was trusted before and they have nothing newer.
-            return suspected.isEmpty || cached != nil ? .nothing : .suspected(suspected)
-        }
-        var reference = verdict.statement.reference
-        reference.access = verdict.access
-        return .believed(PeerStatement(reference, signers: verdict.signers.map { PeerName($0) }))
+    package func answers(about name: ReferenceName, orNotFound missing: ReferenceName?, _ survey: PeerSurvey)
+        async
+        -> [PeerAnswer]
+    {
+        await exchange.answers(about: name, orNotFound: missing, survey)
     }
+
+    package func announce(_ answer: AnswerID, for name: ReferenceName, orNotFound missing: ReferenceName?)
+        async
+    {
+        await exchange.announce(answer, for: name, orNotFound: missing)
+    }
+
+    package func trusts(_ peer: PeerName) -> Bool { peer.node.map(network.trustedMembers.contains) ?? false }
 
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> {
         await network.cached(names, isVerifiable: isVerifiable)
@@ -124,9 +124,6 @@ package final class NetworkPeerClient: PeerClient {
 }
 
 extension PeerName {
-    /// Creates the name from a node's key, without the `NodeID` prefix.
-    init(_ node: NodeID) { self.init(String(node.description.dropFirst(NodeID.prefix.count))) }
-
     fileprivate var node: NodeID? { try? NodeID(parsing: NodeID.prefix + text) }
 }
 

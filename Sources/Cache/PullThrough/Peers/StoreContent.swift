@@ -183,6 +183,54 @@ package final class StoreContent: LocalContent {
         return cached
     }
 
+    package func statements(_ request: StatementRequest, for peer: PeerIdentity, isNeighbor: Bool) async
+        -> PeerReply
+    {
+        do {
+            switch request {
+            case .ask(let name):
+                return try await answer(about: name, for: peer, isNeighbor: isNeighbor).map {
+                    .ok($0.encoded)
+                }
+                    ?? .notCached
+            case .notice(let name, let answer):
+                guard isNeighbor, coordinator.peers?.trusts(PeerName(peer.id)) == true else {
+                    return .denied("notices are accepted only from trusted members of the zone")
+                }
+                if names.stated(name)?.kind(of: name) == .mutable {
+                    try await coordinator.note(later: answer, for: name)
+                }
+                return .ok([])
+            }
+        } catch {
+            logger.log(level: .ofUnstored(error), "failed to answer a peer about a mutable name: \(error)")
+            return .failed("the peer's store failed")
+        }
+    }
+
+    /// Returns what this node would serve for a name during an outage. Answers from peers stay in the zone.
+    private func answer(about name: ReferenceName, for peer: PeerIdentity, isNeighbor: Bool) async throws
+        -> NameStatement?
+    {
+        guard let sharing = names.stated(name), sharing.kind(of: name) != .own else { return nil }
+        var own = try await coordinator.ownAnswer(for: name)
+        if let current = own, !current.isNotFound,
+            let earlier = await sharing.substitute(for: current.reference, in: coordinator)
+        {
+            own = OwnAnswer(reference: earlier, isNotFound: false)
+        }
+        if own?.reference.isFromPeers == true, !isNeighbor { own = nil }
+        if own?.isNotFound ?? true,
+            let synthesized = try await made.answer(to: name, includesPrivate: peer.mayHavePrivate)
+        {
+            return NameStatement(datedOnly: synthesized.reference)
+        }
+        guard let own, own.reference.verified != .unverified,
+            own.reference.access == .public || peer.mayHavePrivate
+        else { return nil }
+        return own.statement(at: coordinator.clockReading)
+    }
+
     // MARK: delta
 
     package func layerDelta(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply {

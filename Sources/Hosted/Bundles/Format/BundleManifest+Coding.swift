@@ -1,4 +1,5 @@
 import ChunkStore
+import PullThrough
 import Support
 
 import struct FoundationEssentials.Date
@@ -108,7 +109,7 @@ private struct ReferenceLine: Codable {
         verification = found.verified.manifestValue
         access = found.access == .public ? "public" : "private"
         type = found.contentType
-        validator = found.validator
+        validator = found.upstreamValidator
         h1 = found.h1
     }
 

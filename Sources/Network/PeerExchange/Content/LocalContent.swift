@@ -10,6 +10,10 @@ package protocol LocalContent: Sendable {
     /// from peers.
     func statement(for name: ReferenceName, for peer: PeerIdentity) async -> Reference?
 
+    /// Answers a request for a statement with its order, or a notice of a new answer.
+    /// - Parameter isNeighbor: whether the peer is in this node's zone.
+    func statements(_ request: StatementRequest, for peer: PeerIdentity, isNeighbor: Bool) async -> PeerReply
+
     /// Returns the response of this node's HTTP server to a peer's tunneled request, or nil if this node is
     /// not a parent.
     func tunnel(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse?
@@ -22,6 +26,10 @@ package protocol LocalContent: Sendable {
 }
 
 extension LocalContent {
+    package func statements(_ request: StatementRequest, for peer: PeerIdentity, isNeighbor: Bool) async
+        -> PeerReply
+    { .unsupported }
+
     package func tunnel(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse? { nil }
 
     package func hosting(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply { .unsupported }

@@ -62,13 +62,14 @@ package final class ContentServer: Sendable {
                     return .denied("hosted content requires the cluster role `private`")
                 }
                 return await content.hosting(bytes, for: peer)
+            case .service(.statements, _) where !isTrusted, .statement where !isTrusted:
+                return .denied(
+                    "the serving node's revocation list is too old; run `edgenode cluster revoke --renew`")
+            case .service(.statements, let bytes):
+                guard let request = try StatementRequest(parsing: bytes) else { return .unsupported }
+                return await content.statements(request, for: peer, isNeighbor: peer.zone == credentials.zone)
             case .service(let service, let bytes): return await services.answer(service, bytes, for: peer)
             case .statement(let name):
-                guard isTrusted else {
-                    return .denied(
-                        "the serving node's revocation list is too old; run `edgenode cluster revoke --renew`"
-                    )
-                }
                 guard let reference = await content.statement(for: name, for: peer) else { return .notCached }
                 return .ok(SignedStatement(reference, credentials: credentials).encoded)
             }

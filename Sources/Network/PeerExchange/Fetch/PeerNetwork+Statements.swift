@@ -1,33 +1,41 @@
 package import Gossip
 package import Support
 
-internal import struct FoundationEssentials.Date
-
-/// Resolves mutable names from members' signed statements about their upstreams' responses.
+/// Asks members for their statements about their upstreams' responses.
 extension PeerNetwork {
     /// The number of names looked up in inventories per batch, before yielding to gossip.
     private static let namesAtOnce = 100
 
-    /// Resolves a mutable name from the statements of other members, if they can be trusted.
-    /// - Parameter cached: this node's cached entry for the name.
-    /// - Returns: the verdict or, if there is none, the display names of the members whose statements were
-    ///   not trusted.
-    package func resolveName(
-        _ name: ReferenceName, over cached: StatementRules.Cached?
-    ) async -> (StatementRules.Verdict?, suspected: [String]) {
-        guard revocations?.isRecent ?? true, cached?.isFromPeers ?? true else { return (nil, []) }
-        let members = gossip.members
-        let statements = await statements(about: name, of: asked(about: name, atMost: 8)).values.compactMap(
-            \.self)
-        let believed = trustedMembers
-        let wall = Date()
-        let verdict = StatementRules.verdict(
-            statements, resolvers: believed, over: cached, now: wall < TrustedClock.build ? nil : wall)
-        let signers = Set(statements.map(\.signer))
-        let names = members.filter { signers.contains($0.node) }.map {
-            $0.name ?? String("\($0.node)".dropFirst(NodeID.prefix.count).prefix(12))
+    /// Returns a member's statement about a name, or `.some(nil)` if it has none. Returns nil if the member does not
+    /// respond.
+    /// - Parameter missing: the name of the "not found" entry, about which release 0.5.0 is asked separately.
+    package func answer(about name: ReferenceName, orNotFound missing: ReferenceName?, of node: NodeID) async
+        -> NameStatement??
+    {
+        guard revocations?.isRecent ?? true else { return .some(nil) }
+        let request = PeerRequest.service(.statements, StatementRequest.ask(name).encoded)
+        switch try? await caller.callWithRetries(request, of: node, within: .small(.seconds(1))) {
+        case nil: return nil
+        case .ok(let bytes):
+            do { return try NameStatement(parsing: bytes, about: name) } catch {
+                sentBadData(node, what: "invalid statement about \(name): \(error)")
+                return .some(nil)
+            }
+        case .unsupported:
+            for case let asked? in [name, missing] {
+                guard let reply = await statements(about: asked, of: [node])[node] else { return nil }
+                if let reply { return NameStatement(datedOnly: reply.reference, isNotFound: asked != name) }
+            }
+            return .some(nil)
+        default: return .some(nil)
         }
-        return (verdict, verdict == nil ? names.sorted() : [])
+    }
+
+    /// Returns the reachable members that have any of the names, the nearest first for each name.
+    package func holders(ofAny names: [ReferenceName]) async -> [NodeID] {
+        var seen: Set<NodeID> = []
+        return await gossip.holders(of: names.map { id(of: ContentRequest(.reference($0))) }).joined()
+            .filter { seen.insert($0).inserted }
     }
 
     /// The members whose statement this node trusts on its own.
@@ -56,9 +64,17 @@ extension PeerNetwork {
 
     /// Returns the members to query for statements about a name: its holders, then the nearest members.
     package func asked(about name: ReferenceName, atMost limit: Int) async -> [NodeID] {
-        StatementRules.asked(
+        Self.asked(
             holders: await gossip.holders(of: id(of: ContentRequest(.reference(name)))),
             nearest: await gossip.nearest(), atMost: limit)
+    }
+
+    /// Returns the name's holders in any zone, then the nearest members, which may be able to derive it from their
+    /// cached content.
+    /// - Parameters: both lists are ordered nearest first.
+    package static func asked(holders: [NodeID], nearest: [NodeID], atMost limit: Int) -> [NodeID] {
+        let holders = Array(holders.prefix(limit))
+        return holders + nearest.filter { !holders.contains($0) }.prefix(limit - holders.count)
     }
 
     /// Returns each member's own statement about a name, with nil for a member that has none. Members that do

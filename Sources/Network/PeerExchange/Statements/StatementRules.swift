@@ -1,82 +1,98 @@
-package import ChunkStore
-package import Gossip
-internal import Support
+/// The rules for which statement about a mutable name a node follows (Sources/Node/cluster.md). They have no
+/// I/O, and the caller passes in the time.
+package enum StatementRules {
+    /// One member's statement. A member makes at most one.
+    package struct Statement: Hashable, Sendable {
+        package var observation: NameObservation
+        /// Whether `StatementTrust` trusts the member on its own.
+        package var isTrusted: Bool
+        package var isNeighbor: Bool
+        /// Whether the member has the answer from its peers rather than from its upstream.
+        package var isSecondHand: Bool
 
-package import struct FoundationEssentials.Date
-
-/// The rules for which statement about a mutable name to trust while this node's upstream is unreachable
-/// (Sources/Node/cluster.md). The caller passes in the time.
-package struct StatementRules: Sendable {
-    /// How far a statement may be ahead of this node's clock, in seconds.
-    package static let lead = 300.0
-
-    /// A node's cached entry for a name.
-    package struct Cached: Hashable, Sendable {
-        package let checked: Date
-        /// Whether the entry came from peers rather than from the node's own upstream.
-        package let isFromPeers: Bool
-
-        package init(checked: Date, isFromPeers: Bool) {
-            (self.checked, self.isFromPeers) = (checked, isFromPeers)
+        package init(_ observation: NameObservation, isTrusted: Bool, isNeighbor: Bool, isSecondHand: Bool) {
+            (self.observation, self.isTrusted) = (observation, isTrusted)
+            (self.isNeighbor, self.isSecondHand) = (isNeighbor, isSecondHand)
         }
 
-        /// Returns whether a statement of the given time may replace the entry. An entry from the node's own
-        /// upstream is never replaced, and a name never moves back in time.
-        package func yields(to checked: Date) -> Bool { isFromPeers && checked > self.checked }
+        var suffices: Bool { isTrusted && (isNeighbor || !isSecondHand) }
     }
 
-    /// The accepted statement and the members that agree with it, newest first.
+    /// An answer that one trusted statement or a quorum supports.
     package struct Verdict: Hashable, Sendable {
-        package let statement: SignedStatement
-        package let signers: [NodeID]
-        /// Public only if all the signers report it as public.
-        package let access: Visibility
-
-        package init(statement: SignedStatement, signers: [NodeID], access: Visibility) {
-            (self.statement, self.signers, self.access) = (statement, signers, access)
-        }
+        package var observation: NameObservation
+        /// The positions of the statements that report this answer, those that decided first.
+        package var supporters: [Int]
     }
 
-    /// Returns the members to query: the name's holders in any zone, then the nearest members, which may be
-    /// able to derive it from their cached content.
-    /// - Parameters: both lists are ordered nearest first.
-    package static func asked(holders: [NodeID], nearest: [NodeID], atMost limit: Int) -> [NodeID] {
-        let holders = Array(holders.prefix(limit))
-        return holders + nearest.filter { !holders.contains($0) }.prefix(limit - holders.count)
-    }
-
+    /// Returns the answer that the node should have from now on, or nil if it keeps its own. The answer may be the
+    /// node's own with newer evidence.
     /// - Parameters:
-    ///   - statements: verified statements from members; at most one per signer counts.
-    ///   - resolvers: the members whose statement is trusted on its own; see `StatementTrust`.
-    ///   - cached: the entry that a statement must be allowed to replace, or nil if there is none.
-    ///   - now: the trusted time, or nil while the system clock is before the build date, in which case no
-    ///     statement is trusted.
-    package static func verdict(
-        _ statements: [SignedStatement], resolvers: Set<NodeID>, over cached: Cached?, now: Date?
-    ) -> Verdict? {
-        guard let now else { return nil }
-        var heard: Set<NodeID> = []
-        // Break ties by signer, so that the result does not depend on the order of responses.
-        let ordered = statements.sorted {
-            ($1.checked, $0.signer.description) < ($0.checked, $1.signer.description)
-        }
-        let fit = ordered.filter { statement in
-            statement.checked <= now.addingTimeInterval(lead)
-                && cached?.yields(to: statement.checked) ?? true && heard.insert(statement.signer).inserted
-        }
+    ///   - own: the node's own answer, whatever its source.
+    ///   - wall: the node's wall clock in milliseconds, which may be wrong.
+    package static func verdict(_ statements: [Statement], over own: NameObservation?, wall: Int64)
+        -> Verdict?
+    {
+        var candidates = trusted(statements, wall: wall)
         var best: Verdict?
-        for statement in fit {
-            // The newest of the agreeing statements may have a forged time, so the second newest bounds it.
-            let agreeing = fit.filter { $0.digest == statement.digest }
-            let isBound = agreeing.count >= 2 && agreeing[1] == statement
-            guard isBound || resolvers.contains(statement.signer) else { continue }
-            // Likewise, one malicious member must not be able to promote an old agreement over a newer one.
-            if best.map({ statement.checked > $0.statement.checked }) ?? true {
-                best = Verdict(
-                    statement: statement, signers: agreeing.map(\.signer),
-                    access: agreeing.allSatisfy { $0.access == .public } ? .public : .private)
-            }
+        if let own {
+            candidates.removeAll { own.isNewer(than: $0.observation) }
+        } else if !candidates.isEmpty {
+            best = candidates.removeFirst()
+        }
+        // The order is partial, so the newest answer may be known to be newer only than an intermediate one.
+        while let current = best?.observation ?? own,
+            let next = candidates.firstIndex(where: {
+                $0.observation.isNewer(than: current, heedsDates: own != nil)
+                    || best == nil && isDatedLater($0.observation, than: current, wall: wall)
+            })
+        {
+            best = candidates.remove(at: next)
         }
         return best
+    }
+
+    /// Returns the answers that can be trusted, the probably newest first.
+    package static func trusted(_ statements: [Statement], wall: Int64) -> [Verdict] {
+        let order = ranking(statements.map(\.observation), wall: wall)
+        var verdicts: [Verdict] = []
+        for position in order {
+            var observation = statements[position].observation
+            let agreeing = order.filter {
+                statements[$0].observation.answer == observation.answer
+                    && (statements[$0].suffices || !statements[$0].isSecondHand)
+            }
+            let witnesses = agreeing.filter { !statements[$0].isSecondHand }
+            if !statements[position].suffices {
+                // A quorum ranks by its second statement, because the first may be forged.
+                guard witnesses.count >= 2, witnesses[1] == position else { continue }
+                observation = observation.confirmed(by: statements[witnesses[0]].observation)
+            }
+            verdicts.append(
+                Verdict(observation: observation, supporters: [position] + agreeing.filter { $0 != position })
+            )
+        }
+        return verdicts
+    }
+
+    /// An answer that peers gave with nothing but a date can only be compared by dates.
+    private static func isDatedLater(_ other: NameObservation, than own: NameObservation, wall: Int64) -> Bool
+    {
+        own.isDatedOnly && own.checked < other.checked
+            && other.checked <= wall + NameObservation.clockTolerance
+    }
+
+    /// Returns the positions of the observations, the probably newest first. This is a guess, which depends on
+    /// the node's own clock as little as possible, so that all nodes make the same one.
+    private static func ranking(_ observations: [NameObservation], wall: Int64) -> [Int] {
+        let areEstimated = observations.allSatisfy { $0.estimatedAge != nil }
+        let latest = (observations.compactMap(\.clock) + [wall]).filter(ClockReading.isPlausible).max()
+        func key(_ position: Int) -> (Int64, Int64, UInt64, Int) {
+            let observation = observations[position]
+            let isAhead = latest.map { observation.checked > $0 + NameObservation.clockTolerance } ?? false
+            let age = areEstimated ? observation.estimatedAge ?? 0 : isAhead ? 1 : 0
+            return (age, -observation.checked, observation.answer.rawValue, position)
+        }
+        return observations.indices.sorted { key($0) < key($1) }
     }
 }

@@ -1,0 +1,114 @@
+import ChunkStore
+import PeerExchange
+import Support
+
+/// A node's stored answer for a name: its content or its "not found" entry.
+struct OwnAnswer: Sendable, Equatable {
+    var reference: Reference
+    let isNotFound: Bool
+
+    var id: AnswerID { isNotFound ? .notFound : AnswerID(reference.digest) }
+
+    /// The stored record, or a stand-in for an answer that has none.
+    var record: NameRecord {
+        if let record = reference.record, record.observation.answer == id { return record }
+        return NameRecord(id, checked: reference.checked.milliseconds, isSecondHand: reference.isFromPeers)
+    }
+
+    func statement(at now: ClockReading) -> NameStatement {
+        NameStatement(reference, record.observation(at: now), isSecondHand: reference.isFromPeers)
+    }
+}
+
+extension FetchCoordinator {
+    var clockReading: ClockReading { ClockReading(wall: clock.milliseconds()) }
+
+    /// Returns the node's answer for a name. Content takes precedence over a "not found" entry, unless that
+    /// entry has replaced it.
+    func ownAnswer(for name: ReferenceName) async throws -> OwnAnswer? {
+        var missing: OwnAnswer?
+        if let entry = NegativeEntryNames.entry(for: name),
+            let reference = try await store.peekReference(entry)
+        {
+            missing = OwnAnswer(reference: reference, isNotFound: true)
+        }
+        guard let reference = try await store.peekReference(name) else { return missing }
+        let found = OwnAnswer(reference: reference, isNotFound: false)
+        guard let missing, missing.record.observation.replaced.contains(found.id),
+            // An upstream may hide private content from an anonymous request.
+            missing.reference.access == .private || reference.access == .public,
+            !isAuthoritative(reference), !store.tagsInUse.contains(name.text)
+        else { return found }
+        return missing
+    }
+
+    /// Returns whether a reference outranks all statements, because it was imported, rolled out or pushed.
+    func isAuthoritative(_ reference: Reference) -> Bool {
+        reference.origin == .imported || reference.verified == .verified || store.isHosted(reference.digest)
+    }
+
+    /// Stores a response of the upstream for a mutable name with its record, and tells the neighbors if it is new.
+    /// - Parameters:
+    ///   - start: when the request was sent.
+    ///   - write: stores the response, and returns whether that succeeded. A standalone node has no record.
+    func recordUpstream(
+        _ answer: AnswerID, for name: ReferenceName, since start: ContinuousClock.Instant,
+        write: (NameRecord?) async -> Bool
+    ) async -> Bool {
+        guard let peers else { return await write(nil) }
+        let now = clockReading
+        let took = Int64(((.now - start) / .milliseconds(1)).rounded(.up))
+        return await answerLock(for: name).locked {
+            let previous = (try? await ownAnswer(for: name))?.record
+            let record = NameRecord(upstreamSaid: answer, at: now, took: took, after: previous)
+            if record.isNews(after: previous) {
+                Task {
+                    await peers.announce(answer, for: name, orNotFound: NegativeEntryNames.entry(for: name))
+                }
+            }
+            return await write(record)
+        }
+    }
+
+    /// Notes that a trusted neighbor's upstream has just given `answer`. If this node has another one, its next
+    /// request revalidates it.
+    func note(later answer: AnswerID, for name: ReferenceName) async throws {
+        try await answerLock(for: name).locked {
+            guard var own = try await ownAnswer(for: name), !isAuthoritative(own.reference),
+                try await !store.isPinned(name)
+            else { return }
+            var record = own.record
+            record.note(later: answer)
+            guard record != own.record else { return }
+            own.reference.record = record
+            try await store.setReference(own.reference)
+        }
+    }
+
+    /// Stores small content. A failure is only logged, because the content is served anyway.
+    /// - Returns: whether the content was stored.
+    func keep(_ content: NamedContent) async -> Bool {
+        let references = [content.reference] + content.others
+        do {
+            guard case .bytes(let bytes) = content.object.body, content.source != .local else {
+                // The references are visible when this returns, so the next request does not go to upstream
+                // again.
+                for reference in references { try await store.setReference(reference) }
+                return true
+            }
+            try await store.keep(
+                bytes, expecting: content.reference.digest, references: references, sync: false)
+            // Audit only content that is subject to verification. Lists and query results are transient.
+            if let proven = references.first(where: { $0.verified != .notApplicable }) {
+                audit.record(.stored(proven, digest: proven.digest))
+            }
+            return true
+        } catch {
+            logCacheFailure(content.reference.name, because: error)
+            if case .bytes(let bytes) = content.object.body, content.source == .upstream {
+                unstored.handOver(bytes, as: references)
+            }
+            return false
+        }
+    }
+}

@@ -1,0 +1,47 @@
+import ChunkStore
+import PeerExchange
+import Support
+
+/// The answer that `StatementRules` chooses from the peers' statements.
+struct PeerVerdict: Sendable {
+    /// The peers that report the answer, those that decided first.
+    let supporters: [PeerAnswer]
+    let record: NameRecord
+    /// The answer, which is public only if all supporters report it as public.
+    let statement: PeerStatement
+
+    var answer: AnswerID { record.observation.answer }
+    var digest: Digest { statement.reference.digest }
+
+    /// Returns nil if the node keeps `own`.
+    init?(_ answers: [PeerAnswer], over own: NameRecord?, at now: ClockReading) {
+        guard
+            let verdict = StatementRules.verdict(
+                answers.map { $0.forRules(at: now) }, over: own?.observation(at: now), wall: now.wall)
+        else { return nil }
+        supporters = verdict.supporters.map { answers[$0] }
+        record = NameRecord(verdict.observation, at: now)
+        var reference = supporters[0].statement.reference
+        if supporters.contains(where: { $0.statement.reference.access == .private }) {
+            reference.access = .private
+        }
+        statement = PeerStatement(reference, signers: supporters.map(\.peer))
+    }
+}
+
+extension PeerStatement {
+    /// The origin of a reference that is based on this statement.
+    package var origin: Origin { .peers(signers.map(\.text)) }
+}
+
+extension PeerClient {
+    /// Resolves an immutable name that this node lacks and cannot verify, while its upstream is unreachable.
+    package func resolveName(_ name: ReferenceName) async -> PeerNameResult {
+        let answers = await answers(about: name, orNotFound: nil, .thorough).filter {
+            !$0.statement.isNotFound
+        }
+        let now = ClockReading(wall: StoreClock.system.milliseconds())
+        if let verdict = PeerVerdict(answers, over: nil, at: now) { return .believed(verdict.statement) }
+        return UntrustedHolders(answers).map(PeerNameResult.suspected) ?? .nothing
+    }
+}

@@ -1,0 +1,55 @@
+/// Decides which of two observations is newer (Sources/Node/cluster.md, "The order of answers").
+extension NameObservation {
+    /// How far apart two wall clocks that are right can be, in milliseconds.
+    package static let clockTolerance: Int64 = 300_000
+
+    /// Returns whether this observation is known to be newer than `other`. If neither is, the order is unknown.
+    /// - Parameter heedsDates: whether wall clocks may cast doubt on the history.
+    package func isNewer(than other: NameObservation, heedsDates: Bool = true) -> Bool {
+        if isCertainlyNewer(than: other) { return true }
+        if other.isCertainlyNewer(than: self) { return false }
+        if answer != other.answer {
+            let (follows, precedes) = (other.successor == answer, successor == other.answer)
+            if follows || precedes { return !precedes }
+            if continues(other), !other.mayBeRollback(of: self, heedsDates: heedsDates) { return true }
+        }
+        return isNewerByDates(than: other)
+    }
+
+    private func isCertainlyNewer(than other: NameObservation) -> Bool {
+        maximumAge.map { $0 < other.minimumAge } ?? false
+    }
+
+    /// Whether the history shows that this answer came after the other. If each has replaced the other, the
+    /// history that extends the other one is the later.
+    private func continues(_ other: NameObservation) -> Bool {
+        guard replaced.contains(other.answer) else { return false }
+        return !other.replaced.contains(answer) || replaced.starts(with: [other.answer] + other.replaced)
+    }
+
+    /// Whether the name may have returned to this answer after `other` had replaced it. An observer that missed
+    /// both moves has no history of them, so only the clocks can tell.
+    private func mayBeRollback(of other: NameObservation, heedsDates: Bool) -> Bool {
+        var votes: [Bool] = []
+        if let estimatedAge, let otherAge = other.estimatedAge {
+            if maximumAge != nil { return estimatedAge < otherAge }
+            votes.append(estimatedAge < otherAge)
+        }
+        guard heedsDates else { return false }
+        let isAhead = estimatedAge == nil && other.clock.map { checked > $0 + Self.clockTolerance } ?? false
+        if ClockReading.isPlausible(checked), ClockReading.isPlausible(other.checked), !isAhead {
+            votes.append(checked > other.checked)
+        }
+        return !votes.isEmpty && votes.allSatisfy(\.self)
+    }
+
+    /// Wall clocks can only show that an answer is old, and both nodes' clocks must agree on it. An answer that
+    /// a fast clock has dated therefore never wins by its date.
+    private func isNewerByDates(than other: NameObservation) -> Bool {
+        guard let maximumAge, other.maximumAge == nil, let otherAge = other.estimatedAge else { return false }
+        return maximumAge + Self.clockTolerance < otherAge && other.checked + Self.clockTolerance < checked
+    }
+
+    /// What the observer's wall clock would show now.
+    var clock: Int64? { estimatedAge.map { checked + $0 } }
+}
