@@ -430,7 +430,7 @@ let testSupport: [Target] = [
 
 let testSuites: [Target] = [
     tests("SupportTests", ["Support", "ServerTesting", "NodeTestSupport", "Logging"]),
-    tests("ZoneCopiesTests", ["Support", "CopyPlacement", "StatusReport", "ZoneCopies"]),
+    tests("ZoneCopiesTests", ["Support", "PeerExchange", "CopyPlacement", "StatusReport", "ZoneCopies"]),
     tests("BandwidthTests", ["Support", "Bandwidth"]),
     tests("DeflateTests", ["Support", "Deflate", "StoreTestSupport"], optimized),
     tests(

@@ -174,6 +174,29 @@ import Upstream
             ])
     }
 
+    @Test func relaysFromPeersWhenStoreIsFull() {
+        let offered = [
+            Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
+        ]
+        play(
+            Self.nodes(Self.layer),
+            offered + [
+                Line(.refusedFromNodes(contiguousEnd: 0), .switchToRelay(from: 0)),
+                Line(.done, .fetchFromNodes),
+                Line(.stopped(contiguousEnd: 1000, gained: true), .finish(size: 1000)),
+            ])
+        // The disk fills up during the transfer, and then the peers fail.
+        play(
+            Self.nodes(Self.layer),
+            offered + [
+                Line(.done, .fetchFromNodes),
+                Line(.refusedFromNodes(contiguousEnd: 300), .switchToRelay(from: 300)),
+                Line(.done, .fetchFromNodes),
+                Line(.stopped(contiguousEnd: 700, gained: true), .ask(.init(0, from: 700))),
+                Line(.answered(offset: 700, total: 1000), .read(700..<1000)),
+            ])
+    }
+
     @Test func fetchesFromSourceWhenStoreIsFull() {
         play(
             Self.nodes(Self.layer),
