@@ -399,7 +399,7 @@ let topLevel: [Target] = [
             "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy", "Vulnerabilities",
             "ObjectStorage", "BucketStore", "CCryptoSetup", "CHeap", "CVersion", "ArgumentParser",
             "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "FeatureSettings", "FleetSiteJoin",
-            "FleetPack", "NIOSSL", "ZoneCopies",
+            "FleetPack", "NIOSSL", "ZoneCopies", "CopyPlacement",
         ], compact),
 ]
 

@@ -7,7 +7,7 @@ struct PendingAccessTimes: Sendable {
     /// recur.
     private static let many = 4 * HotCache.Accesses.limit
 
-    private var touches = HotCache.Accesses()
+    private(set) var touches = HotCache.Accesses()
     /// The time of the last write.
     private var written: Int64 = 0
 

@@ -50,6 +50,14 @@ final class UsageTracker: Sendable {
         return true
     }
 
+    /// The accesses that the index does not have yet.
+    var unwrittenAccesses: HotCache.Accesses {
+        let recent = cache.touches
+        var accesses = uses.withLock { $0.touches }
+        accesses.add(recent)
+        return accesses
+    }
+
     /// Takes the accesses from the cache and buffers them for the eviction policy and the index.
     /// - Returns: the accesses to write to the index now.
     func takeTouches(isWritten: Bool) -> HotCache.Accesses? {

@@ -344,6 +344,9 @@ final class HotCache: Sendable {
 
     var touchCount: Int { state.withLock { $0.touches.count } }
 
+    /// The accesses that `takeTouches` would return.
+    var touches: Accesses { state.withLock { $0.touches } }
+
     func takeTouches() -> Accesses {
         names.beginRound()
         return state.withLock { exchange(&$0.touches, with: Accesses()) }

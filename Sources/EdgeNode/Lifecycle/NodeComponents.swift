@@ -50,6 +50,8 @@ final class NodeComponents: Sendable {
     private let memberFront = Mutex<Router?>(nil)
     /// Nil outside a cluster.
     private let loginSharing = Mutex<LoginSharing?>(nil)
+    /// Nil unless the node takes part in a cluster.
+    private let zone = Mutex<ZoneComponents?>(nil)
     private let certificateService = Mutex<CertificateService?>(nil)
     /// Yields each new set of serving components, which then runs the background work.
     private let (successions, succeeds) = AsyncStream<ServingComponents>.makeStream(
@@ -236,6 +238,11 @@ final class NodeComponents: Sendable {
             logger: logger
         )
         await shareLogins(in: cluster, logger: logger)
+        let parts = ZoneComponents(configuration, cluster: cluster, over: persistent, pins: fleet.pins) {
+            [weak self] in
+            self?.serving.withLock { LocalCopyIntake(images: $0.registry.responder, modules: $0.modules) }
+        }
+        zone.withLock { $0 = parts }
         try await cluster.serve(
             content, inventory: cluster.inventory(of: persistent.store, logger: logger),
             link: persistent.bandwidth.link)
@@ -326,6 +333,7 @@ final class NodeComponents: Sendable {
             persistent.cluster?.setStaticMembers(of: configuration)
         }
         serve(by: next)
+        zone.withLock { $0 }?.configure(configuration)
         persistent.bandwidth.setSchedule(configuration.bandwidth.rates)
         persistent.deltas.configure(configuration.deltaSettings)
         previous.retire(last.clients)
@@ -374,6 +382,7 @@ final class NodeComponents: Sendable {
         async let cache: Void? = persistent.bucketCache?.run()
         let sharing = loginSharing.withLock { $0 }
         async let logins: Void? = sharing?.run()
+        async let copying: Void? = zone.withLock { $0 }?.run()
         var work: Task<Void, Never>?
         for await parts in successions {
             work?.cancel()
@@ -387,6 +396,7 @@ final class NodeComponents: Sendable {
         work?.cancel()
         await work?.value
         await cache
+        await copying
         await logins
     }
 

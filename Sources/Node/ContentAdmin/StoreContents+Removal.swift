@@ -102,6 +102,7 @@ extension StoreContents {
         }
         try await hosting.uploads.backlog.cancel(pushes, in: store)
         let freed = try await plan.apply(to: store)
+        knowledge?.noteRemoval(of: plan.names)
         // The deletion of a published version has moved its files to the trash.
         if published.isEmpty { report.freedBytes = freed }
         return report

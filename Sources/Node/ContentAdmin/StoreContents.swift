@@ -26,6 +26,8 @@ package protocol ContentDiagnostics: Sendable {
     func complete(_ account: inout ContentExplanation, _ subject: ContentTarget) async
     /// Returns the peers that have the content.
     func holders(of subject: ContentTarget) async -> [String]
+    /// Keeps the zone from replacing the copies that an operator has removed.
+    func noteRemoval(of names: [ReferenceName])
     /// Updates the clone of a module's git repository, if it has one.
     func refresh(_ module: ModulePath) async throws
 }

@@ -10,6 +10,8 @@ package struct ClusterSettings: Sendable, Equatable {
     package var advertise: ListenAddress?
     package var seeds: [ListenAddress] = []
     package var zoneOrder: [Zone] = []
+    /// The number of nodes in the zone that keep each cached item. With 1, nothing is copied.
+    package var copies = Self.defaultCopies
     /// The limit for uploads to peers in bytes per second; 0 means unlimited.
     package var uploadRate: Int64 = 0
     package var uploadStreams = 64
@@ -30,6 +32,8 @@ package struct ClusterSettings: Sendable, Equatable {
     /// The API that has `kubernetesSecret`.
     package var kubernetes = KeepSettings.Kubernetes()
 
+    package static let defaultCopies = 2
+
     /// The default listen host: all IPv4 addresses, or all IPv6 addresses on an IPv6-only machine.
     package static func everywhere(among interfaces: [String] = NetworkInterfaces.addresses) -> String {
         let outward = NetworkInterfaces.outward(interfaces)
@@ -49,8 +53,11 @@ package struct ClusterSettings: Sendable, Equatable {
 extension ClusterSettings: ConfigurationSection {
     static let tableName = "cluster"
 
-    /// A reload can replace one static member list with another. Every other change requires a restart.
+    /// A reload can change the number of copies, and replace one static member list with another. Every other
+    /// change requires a restart.
     package mutating func reload(_ new: Self, report: inout ReloadReport) {
+        if copies != new.copies { report.taken.append("\(Self.reportName).copies") }
+        copies = new.copies
         if !members.isEmpty, !new.members.isEmpty, members != new.members {
             members = new.members
             report.taken.append("\(Self.reportName).member")
@@ -75,6 +82,7 @@ extension ClusterSettings: ConfigurationSection {
         }
         seeds = section.read("seeds", .addressList, or: seeds)
         zoneOrder = section.read("zone_order", .zones, or: zoneOrder)
+        copies = section.read("copies", .integer(1...64), or: copies)
         uploadRate = section.read("upload_rate", .bytesPerSecond, or: uploadRate)
         uploadStreams = section.read("upload_streams", .integer(1...4096), or: uploadStreams)
         isParent = section.read("parent", .flag, or: isParent)

@@ -279,7 +279,8 @@ public final class GoModuleResponder: Responder {
     }
 
     private func cold(_ resource: GoResource, _ request: Request, _ admission: Admission) async -> Response {
-        await response(find(resource, request, admission), resource, request, admission)
+        coordinator.copyHints.noteRequest(of: resource.name)
+        return await response(find(resource, request, admission), resource, request, admission)
     }
 
     /// The result of a lookup. The content may be private.

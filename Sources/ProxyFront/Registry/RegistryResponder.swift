@@ -26,6 +26,7 @@ public final class RegistryResponder: Responder {
     private let manifests: ManifestEndpoint
     private let blobs: BlobEndpoint
     let lookup: ImageLookup
+    let copies: ImageCopies
     private let attestations: AttestationReferrers
     private let readAhead: LayerReadAhead?
     private let catalog: CatalogEndpoint
@@ -100,6 +101,7 @@ public final class RegistryResponder: Responder {
                 localAddresses: settings.localAddresses.compactMap { NetworkAddress($0) }),
             access: access, manifests: manifests, blobs: blobs, lists: lists,
             hosted: hosted, audit: audit, failures: failures)
+        copies = ImageCopies(directory: directory, policy: policy, manifestStore: manifestStore)
         attestations = AttestationReferrers(lookup: lookup, manifestStore: manifestStore)
         readAhead = settings.readsAhead ? LayerReadAhead(lookup: lookup, coordinator: coordinator) : nil
         deltas = hosting.deltas.map { [lookup] in
@@ -368,6 +370,7 @@ public final class RegistryResponder: Responder {
     }
 
     private func cold(_ admitted: AdmittedRequest) async -> Response {
+        if let name = admitted.target.reference { copies.coordinator.copyHints.noteRequest(of: name) }
         await lookup.discovery.prepare(admitted)
         do throws(RegistryError) {
             if let loggedIn = admitted.withContainerdLogin(of: lookup.discovery.client) {

@@ -8,6 +8,9 @@ struct StoreFirstSource: SumDBSource {
     /// False while a result must be computed without data from peers.
     @TaskLocal static var asksPeers = true
 
+    /// The neighbor whose copies are being verified. While it is set, tiles come from no other source.
+    @TaskLocal static var copySource: CopySource?
+
     let name: String
     let upstream: Upstream
     let parents: [Upstream]
@@ -67,6 +70,7 @@ struct StoreFirstSource: SumDBSource {
 
     /// Gets a tile that the store lacks.
     func fetch(_ tile: Tile) async throws -> (hashes: [UInt8], isFromPeer: Bool) {
+        if let neighbor = Self.copySource { return (try await self.tile(tile, from: neighbor), true) }
         if let lent = await borrowed.tile(tile) { return (lent, false) }
         if let given = await tileFromPeers(tile) { return (given, true) }
         let download = RequestChain.carrying { () -> Result<[UInt8], any Error> in

@@ -33,9 +33,7 @@ extension SumDB {
     private func fetchAndServe() async {
         while let waiting = cache.withLock({ $0.waiting }) {
             do {
-                try await listRecords()
-                let missing = cache.withLock { $0 }.missingTiles(for: waiting, tileStore: sumStore.tiles)
-                try await client.prefetch(missing, of: waiting)
+                try await fetchTiles(of: waiting)
                 if try await !serve(), cache.withLock({ $0.waiting }) == waiting {
                     return postpone(
                         waiting,
@@ -46,6 +44,19 @@ extension SumDB {
                 return postpone(waiting, "\(error)")
             }
         }
+    }
+
+    /// Like `advance`, but in the caller's task, so that its source of tiles applies.
+    func advanceAlone() async throws {
+        guard let waiting = cache.withLock({ $0.waiting }) else { return }
+        try await fetchTiles(of: waiting)
+        _ = try await serve()
+    }
+
+    private func fetchTiles(of head: SignedTreeHead) async throws {
+        try await listRecords()
+        let missing = cache.withLock { $0 }.missingTiles(for: head, tileStore: sumStore.tiles)
+        try await client.prefetch(missing, of: head)
     }
 
     /// Starts serving the waiting head if all tiles that verify it are cached.

@@ -26,6 +26,8 @@ package final class SumDB: Sendable {
     let lastFailedAdvance = Mutex<ContinuousClock.Instant?>(nil)
     private let misses: NegativeCache
     private let nextWatch = Mutex(Watch())
+    /// A neighbor's tree head that could not be linked to this node's without the database.
+    let unlinkedHead = Mutex<[UInt8]?>(nil)
     private let audit: any AuditLog
     package let logger: Logger
 
@@ -191,6 +193,8 @@ package final class SumDB: Sendable {
         guard note != known, nextWatch.withLock({ $0.begin(now: .now, every: Self.watchEvery) }) else {
             return
         }
+        // Checking a neighbor's head instead lets the two nodes verify each other's records again.
+        let note = unlinkedHead.withLock { $0.take() } ?? note
         Task {
             do {
                 try await client.merge(note)

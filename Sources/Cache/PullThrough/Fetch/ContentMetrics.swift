@@ -15,6 +15,16 @@ public final class ContentMetrics: MetricGroup {
         "Bytes of module files and layers fetched before a client's request.")
     public let readAheadUsed = Counter(
         "edgenode_read_ahead_used_bytes_total", "Bytes that were read ahead and then requested by a client.")
+    public let copiesReceived = Counter(
+        "edgenode_copies_received_total", "Cached items that this node stored as copies for its zone.")
+    public let copyBytesReceived = Counter(
+        "edgenode_copies_received_bytes_total", "Bytes of the items that this node stored as copies.")
+    public let copiesSent = Counter(
+        "edgenode_copies_sent_total", "Cached items that peers copied from this node.")
+    public let copyBytesSent = Counter(
+        "edgenode_copies_sent_bytes_total", "Bytes of the items that peers copied from this node.")
+    public let copyOffers = Counter(
+        "edgenode_copy_offers_total", "Batches of copies that this node offered to peers.")
 
     public init() {}
 }

@@ -19,6 +19,7 @@ public final class FetchCoordinator: Sendable {
     package let peers: (any PeerClient)?
     let deltas: (any LayerDeltas)?
     let secondTier: (any SecondTier)?
+    package let copyHints = CopyHints()
     let wrongAnswers = BadSourceCache()
     let suspectParts = SuspectParts()
     let repeatedPulls = RepeatedPulls()
@@ -64,6 +65,11 @@ public final class FetchCoordinator: Sendable {
 
     /// The names of all in-flight downloads, including parked ones.
     public var inFlight: [ReferenceName] { downloads.withLock { $0.values.map(\.request.name) } }
+
+    /// Whether a download that is not parked will store this name.
+    package func isDownloading(_ name: ReferenceName) -> Bool {
+        runningFlights.contains { $0.request.name == name && $0.state.withLock { $0.isWanted(.now) } }
+    }
 
     var runningFlights: [Download] { downloads.withLock { Array($0.values) } }
 

@@ -113,7 +113,7 @@ package struct NegativeEntryNames: NameSharing {
     static func entry(for name: ReferenceName) -> ReferenceName? { try? ReferenceName(start + name.text) }
 
     /// Returns the name that a negative entry is about, or nil if `name` is not a negative entry.
-    static func subject(of name: ReferenceName) -> ReferenceName? {
+    package static func subject(of name: ReferenceName) -> ReferenceName? {
         guard name.text.hasPrefix(start) else { return nil }
         return try? ReferenceName(String(name.text.dropFirst(start.count)))
     }

@@ -48,7 +48,9 @@ package final class StoreContent: LocalContent {
 
     package func find(_ request: ContentRequest, for peer: PeerIdentity) async -> FindResult {
         do {
-            let found = try await StoreUse.$isRecorded.withValue(!isReplication(request)) {
+            let found = try await StoreUse.$isRecorded.withValue(
+                StoreUse.isRecorded && !isReplication(request)
+            ) {
                 try await cached(request, for: peer)
             }
             switch found {

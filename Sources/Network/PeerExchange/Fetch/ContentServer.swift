@@ -33,6 +33,15 @@ package final class ContentServer: Sendable {
     }
 
     package func answer(_ request: PeerRequest, for peer: PeerIdentity) async -> PeerReply {
+        guard services.copyTraffic.isSending(to: peer.id) else { return await reply(to: request, for: peer) }
+        switch request {
+        case .find, .bytes, .statement, .service:
+            return await StoreUse.unrecorded { await reply(to: request, for: peer) }
+        default: return await reply(to: request, for: peer)
+        }
+    }
+
+    private func reply(to request: PeerRequest, for peer: PeerIdentity) async -> PeerReply {
         let isTrusted = revocations?.isRecent ?? true
         let peer = isTrusted ? peer : peer.withoutRoles
         do {

@@ -8,6 +8,8 @@ package final class PeerServices: Sendable {
 
     private let handlers = Mutex<[PeerService: Handler]>([:])
 
+    package let copyTraffic = CopyTraffic()
+
     package init() {}
 
     /// Sets or removes the handler of a service. Without one, peers get `unsupported`, as from an earlier

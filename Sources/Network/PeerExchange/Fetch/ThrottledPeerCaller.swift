@@ -85,6 +85,8 @@ package struct ThrottledPeerCaller: PeerCaller {
         if case .tunnel = request { return reply }
         // A measurement of the link is not content.
         if case .service(.storeProfile, _) = request { return reply }
+        // No client asked for a copy, so it saves nothing.
+        if CopyTraffic.isReceiving { return reply }
         if case .ok(let bytes) = reply { bandwidth.received.add(trafficSource, bytes.count) }
         return reply
     }

@@ -5,7 +5,7 @@ import NodeConfig
 import NodeEnvironment
 import Support
 
-/// Why `cluster.seeds` or `cluster.join_token_file` does not put this node into the intended cluster.
+/// Why the keys of `[cluster]` do not put this node into the intended cluster.
 package struct MembershipNotice: Sendable, Equatable, CustomStringConvertible {
     package let text: String
     package let remedy: String
@@ -13,6 +13,10 @@ package struct MembershipNotice: Sendable, Equatable, CustomStringConvertible {
     package let isProblem: Bool
 
     package var description: String { "\(text); \(remedy)" }
+
+    static let copiesWithoutCluster = MembershipNotice(
+        text: "cluster.copies has no effect, because this node is not a member of a cluster",
+        remedy: "create one with `edgenode cluster init --start`, or remove the key", isProblem: false)
 
     static func failedJoin(with file: String, _ reason: String) -> MembershipNotice {
         MembershipNotice(
@@ -30,7 +34,9 @@ extension NodeConfiguration {
         if Glibc.access(files.membership, F_OK) != 0, errno == EACCES { return nil }
         if files.isJoined { return file.flatMap { Self.notice(ofMember: files, tokenFile: $0) } }
         guard let file else {
-            guard !cluster.seeds.isEmpty else { return nil }
+            guard !cluster.seeds.isEmpty else {
+                return cluster.copies > ClusterSettings.defaultCopies ? .copiesWithoutCluster : nil
+            }
             return MembershipNotice(
                 text: "cluster.seeds has no effect, because this node is not a member of a cluster",
                 remedy:

@@ -16,6 +16,8 @@ package struct ContentRemoval: Sendable {
 
     package func removes(_ name: ReferenceName) -> Bool { removal.names.contains(name.text) }
 
+    package var names: [ReferenceName] { removal.names.compactMap { try? ReferenceName($0) } }
+
     /// Removes the content. The caller checks `report.pins` first.
     /// - Returns: the bytes that were freed.
     package func apply(to store: ChunkStore) async throws -> Int64 {

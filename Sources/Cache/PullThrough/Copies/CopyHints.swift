@@ -1,0 +1,39 @@
+import ChunkStore
+import Support
+import Synchronization
+
+/// What the endpoints know about names, and the store's events do not tell the zone's copying.
+package final class CopyHints: Sendable {
+    /// A removal that must not be undone by another copy.
+    package enum Removal: Sendable {
+        case byOperator([ReferenceName])
+        case deletedUpstream(ReferenceName)
+    }
+
+    private struct State {
+        var handler: (@Sendable (Removal) -> Void)?
+        var requested = ExpiringCache<Int, Void>(limit: 16_384)
+    }
+
+    private let state = Mutex(State())
+
+    /// Sets or removes the handler, which must not block. Without one, nothing is recorded.
+    package func observe(_ handler: (@Sendable (Removal) -> Void)?) {
+        state.withLock { $0.handler = handler }
+    }
+
+    package func note(_ removal: Removal) { state.withLock { $0.handler }?(removal) }
+
+    /// Records a client's request that missed the cache. The store counts only the hits.
+    package func noteRequest(of name: ReferenceName) {
+        guard StoreUse.isRecorded else { return }
+        state.withLock { state in
+            guard state.handler != nil else { return }
+            state.requested.set((), for: name.hashValue, until: .now + .seconds(86_400))
+        }
+    }
+
+    package func wasRequested(_ name: ReferenceName) -> Bool {
+        state.withLock { $0.requested.value(for: name.hashValue, now: .now) != nil }
+    }
+}
