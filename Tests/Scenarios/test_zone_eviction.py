@@ -29,16 +29,20 @@ class ZoneScenario(ClusterScenario):
 
         def node():
             node = make()
-            node.environment["EDGENODE_STORE_CAPACITY"] = str(int(next(made) * MIB))
+            # `store.capacity` cannot be this small. A store that is always short of its reserve has its guaranteed size.
+            node.environment["EDGENODE_STORE_RESERVED_FREE"] = str(1 << 50)
+            node.environment["EDGENODE_STORE_GUARANTEED_SIZE"] = str(next(made) * MIB)
+            node.environment["EDGENODE_STORE_MINIMUM_FREE"] = "0"
             return node
 
         self.node = node
         nodes = self.cluster(len(capacities), f"copies = {copies}\n{self.registry.table('r.test')}{tables}")
-        wait_until(lambda: all(self.is_measured(node) for node in nodes), "the nodes are local to each other")
-        return nodes
 
-    def is_measured(self, node):
-        return all(peer.get("locality") == "local" for peer in status(node)["peers"])
+        def is_measured(survival):
+            return survival["nodes"] == len(nodes) and not survival["unknown"]
+
+        wait_until(lambda: all(is_measured(status(node)["survival"]) for node in nodes), "the nodes are local to each other")
+        return nodes
 
     def pull(self, node, item):
         """Returns whether the node serves the whole image."""
@@ -130,12 +134,7 @@ class FullNode(ZoneScenario):
             files.writestr(f"{MODULE}@v1.0.0/data", random.Random(0).randbytes(2 * MIB))
         proxy, sums = self.serve(Server()), self.serve(ChecksumDatabase(MODULE, {"v1.0.0": archive.getvalue()}))
         proxy.hook = lambda request: (200, {}, archive.getvalue()) if request.path.endswith(".zip") else (404, {}, b"")
-        full, other = self.zone(64, 64, tables=f'[go]\nupstreams = "{proxy.url}"\n{sums.table}')
-        full.stop()
-        full.environment["EDGENODE_STORE_RESERVED_FREE"] = str(1 << 50)
-        full.start()
-        wait_until(lambda: status(full).get("peers") and self.is_measured(full) and self.is_measured(other), "the node is back")
-
+        full, other = self.zone(0, 64, tables=f'[go]\nupstreams = "{proxy.url}"\n{sums.table}')
         item, path = image("app"), f"/{MODULE}/@v/v1.0.0.zip"
         self.assertTrue(self.pull(full, item))
         self.assertEqual(full.ask("GET", path).body, archive.getvalue())

@@ -38,8 +38,7 @@ package final class SumDB: Sendable {
         self.configuration = configuration
         self.audit = audit
         self.logger = logger
-        sumStore = SumDBStore(
-            configuration, store: coordinator.store, clock: coordinator.clock, logger: logger)
+        sumStore = SumDBStore(configuration, coordinator: coordinator, logger: logger)
         source = StoreFirstSource(
             name: configuration.name, upstream: configuration.upstream, parents: configuration.parents,
             responseTimeout: configuration.responseTimeout, relays: SumDBProxies(configuration.relays),

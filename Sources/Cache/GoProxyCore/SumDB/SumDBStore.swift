@@ -2,6 +2,7 @@ import ChunkStore
 import FeatureSettings
 import GoModule
 import Logging
+import PullThrough
 import Support
 import Synchronization
 
@@ -13,6 +14,7 @@ import Synchronization
 final class SumDBStore: Sendable {
     private let name: String
     let store: ChunkStore
+    private let unstored: UnstoredContent
     private let clock: StoreClock
     private let origin: Origin
     /// Whether reading a lookup requires access to the private content of its module.
@@ -26,13 +28,12 @@ final class SumDBStore: Sendable {
     /// The last content written under the names `head` and `served`.
     private let heads = Mutex<[String: [UInt8]]>([:])
 
-    init(_ configuration: SumDBConfiguration, store: ChunkStore, clock: StoreClock, logger: Logger) {
+    init(_ configuration: SumDBConfiguration, coordinator: FetchCoordinator, logger: Logger) {
         name = configuration.name
         origin = .upstream(configuration.locations[0].name)
         closed = Mutex(configuration.isPrivate)
         isTold = !configuration.parents.isEmpty && !configuration.isWellKnown
-        self.store = store
-        self.clock = clock
+        (store, unstored, clock) = (coordinator.store, coordinator.unstored, coordinator.clock)
         self.logger = logger
     }
 
@@ -75,6 +76,11 @@ final class SumDBStore: Sendable {
     /// before it, or a lookup without the head that verified it.
     private func keep(_ rest: String, _ bytes: [UInt8], note: String? = nil) async throws {
         try await store.keep(bytes, as: try reference(rest, bytes, note: note), sync: false)
+    }
+
+    /// Leaves a tile or lookup that could not be stored to a neighbor, which needs it to verify modules.
+    private func handOver(_ rest: String, _ bytes: [UInt8]) {
+        if let reference = try? reference(rest, bytes) { unstored.handOver(bytes, as: [reference]) }
     }
 
     // MARK: tiles
@@ -150,6 +156,7 @@ final class SumDBStore: Sendable {
                 tileStore.withLock { _ = $0.keep(tile) }
             } catch {
                 logger.log(level: .ofUnstored(error), "\(name): failed to store \(tile): \(error)")
+                handOver(TileStore.Location(tile).path, hashes)
             }
         }
     }
@@ -164,15 +171,20 @@ final class SumDBStore: Sendable {
     /// Stores a verified lookup. The record number is also saved in the reference, so that later runs can
     /// list it without reading the body.
     func keep(_ lookup: SumDBLookup, of module: ModuleIdentity) async throws {
-        // The commit of a head may have failed after its write returned.
-        for rest in heads.withLock({ Array($0.keys) }) {
-            let stored = try await store.reference(try ReferenceName("sumdb/\(name)/\(rest)"))
-            if stored?.digest != heads.withLock({ $0[rest] }).map({ Digest(of: $0) }) {
-                try await writeHead(rest)
+        let (path, bytes) = ("lookup/\(module)", lookup.recordBytes + lookup.note)
+        do {
+            // The commit of a head may have failed after its write returned.
+            for rest in heads.withLock({ Array($0.keys) }) {
+                let stored = try await store.reference(try ReferenceName("sumdb/\(name)/\(rest)"))
+                if stored?.digest != heads.withLock({ $0[rest] }).map({ Digest(of: $0) }) {
+                    try await writeHead(rest)
+                }
             }
+            try await keep(path, bytes, note: String(lookup.record))
+        } catch {
+            handOver(path, bytes)
+            throw error
         }
-        try await keep(
-            "lookup/\(module)", lookup.recordBytes + lookup.note, note: String(lookup.record))
     }
 
     // MARK: heads

@@ -27,6 +27,8 @@ package final class UnstoredContent: Sendable {
     static let wholeLimit: Int64 = 16 << 20
     /// How long a body stays after its handover, until gossip has announced the neighbor's copy.
     private static let linger = Duration.seconds(2)
+    /// How long a small object stays, because a later copy may need it, as a module needs its checksum record.
+    private static let smallLinger = Duration.seconds(60)
     /// How long no download is handed over after a neighbor has held one up.
     private static let pause = Duration.seconds(10)
 
@@ -36,10 +38,10 @@ package final class UnstoredContent: Sendable {
 
     /// Hands over a small object.
     package func handOver(_ bytes: [UInt8], as references: [Reference]) {
-        guard let name = references.first?.name else { return }
+        guard let name = references.first?.name, !CopyTraffic.isReceiving else { return }
         let body = UnstoredBody(whole: bytes)
         guard admit(body, as: name, size: Int64(bytes.count)) else { return }
-        offer(body, as: references)
+        offer(body, as: references, linger: Self.smallLinger)
     }
 
     /// Starts to hold a download that is relayed.
@@ -71,16 +73,16 @@ package final class UnstoredContent: Sendable {
     }
 
     /// Makes a body available to peers, and has a neighbor fetch it.
-    func offer(_ body: UnstoredBody, as references: [Reference]) {
+    func offer(_ body: UnstoredBody, as references: [Reference], linger: Duration = linger) {
         body.publish(as: references)
         let recipient = state.withLock { $0.recipient }
-        Task.detached {
+        Task.detached { [weak self] in
             await recipient?.take(references)
             body.taken.fulfil(())
             await body.waitForEnd()
-            try? await Task.sleep(for: Self.linger)
+            try? await Task.sleep(for: linger)
             body.release()
-            self.state.withLock { $0.bodies.removeAll { $0 === body } }
+            self?.state.withLock { $0.bodies.removeAll { $0 === body } }
         }
     }
 
@@ -95,13 +97,14 @@ package final class UnstoredContent: Sendable {
     private func admit(_ body: UnstoredBody, as name: ReferenceName, size: Int64) -> Bool {
         guard state.withLock({ $0.recipient })?.accepts(name, size: size) == true else { return false }
         return state.withLock { state in
-            func fits() -> Bool {
-                state.bodies.count < Self.countLimit
-                    && state.bodies.reduce(body.capacity) { $0 + $1.capacity } <= Self.memoryLimit
-            }
-            if !fits() { for other in state.bodies where other.isHandedOver { other.release() } }
             state.bodies.removeAll(where: \.isReleased)
-            guard fits() else { return false }
+            var (count, bytes) = (state.bodies.count, state.bodies.reduce(body.capacity) { $0 + $1.capacity })
+            var fits: Bool { count < Self.countLimit && bytes <= Self.memoryLimit }
+            for old in state.bodies where !fits && old.isHandedOver {
+                old.release()
+                (count, bytes) = (count - 1, bytes - old.capacity)
+            }
+            guard fits else { return false }
             state.bodies.append(body)
             return true
         }

@@ -216,6 +216,11 @@ package final class StoreContent: LocalContent {
     {
         guard let sharing = names.stated(name), sharing.kind(of: name) != .own else { return nil }
         var own = try await coordinator.ownAnswer(for: name)
+        if let unstored = coordinator.unstored.find(where: { $0.name == name })?.reference,
+            own.map({ $0.reference.checked < unstored.checked }) ?? true
+        {
+            own = OwnAnswer(reference: unstored, isNotFound: false)
+        }
         if let current = own, !current.isNotFound,
             let earlier = await sharing.substitute(for: current.reference, in: coordinator)
         {
