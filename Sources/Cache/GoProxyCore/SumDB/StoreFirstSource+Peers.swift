@@ -13,6 +13,20 @@ extension StoreFirstSource {
         return await given(name, limit: SumDBLookup.maximumByteCount, waits: true)
     }
 
+    /// Returns the newest tree heads of a few peers.
+    func headsFromPeers() async -> [[UInt8]] {
+        guard let peers, let name = SumDBNames.latest(of: name) else { return [] }
+        var heads: [[UInt8]] = []
+        for statement in await peers.statements(of: name).prefix(3) {
+            let ask = ContentRequest(.blob(statement.reference.digest), under: name)
+            guard let signer = statement.signers.first,
+                let file = await peers.whole(ask, limit: Int(Self.headLimit), at: signer)
+            else { continue }
+            heads.append(file.bytes)
+        }
+        return heads
+    }
+
     /// Returns the hashes of a tile, cut from a peer's tile at the same location.
     func tileFromPeers(_ tile: Tile) async -> [UInt8]? {
         let location = TileStore.Location(tile)

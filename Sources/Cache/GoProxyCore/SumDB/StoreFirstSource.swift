@@ -10,6 +10,8 @@ struct StoreFirstSource: SumDBSource {
 
     /// The neighbor whose copies are being verified. While it is set, tiles come from no other source.
     @TaskLocal static var copySource: CopySource?
+    /// The maximum size of a signed tree head, in bytes.
+    static let headLimit: Int64 = 64 << 10
 
     let name: String
     let upstream: Upstream
@@ -54,7 +56,7 @@ struct StoreFirstSource: SumDBSource {
         }.0
     }
 
-    func latest() async throws -> [UInt8] { try await get("latest", limit: 64 << 10) }
+    func latest() async throws -> [UInt8] { try await get("latest", limit: Self.headLimit) }
 
     func lookup(_ module: ModuleIdentity) async throws -> [UInt8] {
         let (metadata, bytes) = try await answer(

@@ -161,13 +161,33 @@ package final class SumDB: Sendable {
     func latest() async -> Result<SignedTreeHead, SumDBFailure> {
         if let served { return .success(served) }
         do {
-            let head = try await client.merge(try await source.latest())
+            let head = try await fetchLatest()
             cache.withLock { $0.offer(head) }
             await advance()
             return .success(served ?? head)
         } catch {
             return .failure(failure(error))
         }
+    }
+
+    /// Returns the database's latest head or, if the database does not provide it, the newest valid head of peers.
+    private func fetchLatest() async throws -> SignedTreeHead {
+        let note: [UInt8]
+        do { note = try await source.latest() } catch {
+            var newest: SignedTreeHead?
+            for note in await source.headsFromPeers() {
+                do { newest = try await client.merge(note) } catch let error as SumDBError
+                    where error.isSecurityIncident
+                {
+                    throw error
+                } catch {
+                    logger.debug("\(configuration.name): cannot use a peer's tree head: \(error)")
+                }
+            }
+            guard let newest else { throw error }
+            return client.head ?? newest
+        }
+        return try await client.merge(note)
     }
 
     /// Returns the response for a cached lookup under the served head, or nil if that head cannot verify it
