@@ -1,13 +1,16 @@
 /* Shifts the wall clock of a process, for LD_PRELOAD; monotonic clocks stay right. The offset in seconds is CLOCK_OFFSET,
    or the 64-bit integer in the file CLOCK_OFFSET_FILE, which may change while the process runs. A deadline on the wall
-   clock is shifted back, because the kernel's clock is right. */
+   clock is shifted back, because the kernel's clock is right. The file BOOT_ID_FILE replaces the kernel's boot ID, so
+   that a restart looks like a reboot. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <semaphore.h>
+#include <stdarg.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
@@ -37,6 +40,15 @@ static struct timespec shifted_back(const struct timespec *time) {
     struct timespec result = *time;
     if (is_time_of_day(time)) result.tv_sec -= offset();
     return result;
+}
+
+int open(const char *path, int flags, ...) {
+    va_list rest;
+    va_start(rest, flags);
+    mode_t mode = (flags & O_CREAT) || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(rest, mode_t) : 0;
+    va_end(rest);
+    const char *boot = getenv("BOOT_ID_FILE");
+    return openat(AT_FDCWD, boot && strcmp(path, "/proc/sys/kernel/random/boot_id") == 0 ? boot : path, flags, mode);
 }
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
