@@ -2,7 +2,7 @@
 # Measures the node beside what people use instead and writes docs/benchmarks.md, which says what and how.
 #
 #   bench.sh [--quick|--long] [SECTION...]      hot-small hot-large cold clients rush far ingest hosted-push cluster dedup gossip scale
-#                                        updates update-kinds update-links fleet enrollment security bucket kubernetes journey link
+#                                        updates update-kinds update-links fleet enrollment security bucket kubernetes journey link zone
 #
 # Installs the programs to compare with from Debian; what cannot be had is left out of the comparison. Sections that
 # make networks of their own need root. EDGENODE and GOSSIPTRACE name other binaries than those of

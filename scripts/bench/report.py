@@ -32,7 +32,7 @@ BY_URL, WITH_HEAD_OFFICE = "edgenode, parent by URL", "edgenode with a head offi
 FULL_STORES = "edgenode, full stores"
 PATCH_TOOLS = ("xdelta3", "zstd")
 # By section, the pattern of "QUANTITY: CASE" for the rows that a normal run measures ROUNDS times.
-REPEATED_ROWS = {"clients": "", "rush": "", "far": "", "gossip": "", "bucket": "(Time|CPU time):", "scale": "CPU per request:"}
+REPEATED_ROWS = {"clients": "", "rush": "", "far": "", "zone": "", "gossip": "", "bucket": "(Time|CPU time):", "scale": "CPU per request:"}
 Lines = list[list[str]]
 
 
