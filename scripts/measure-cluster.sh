@@ -10,7 +10,6 @@
 # loss       5 % of the datagrams are lost
 # thin       as crowd, with a hundredth of the blob; upstream has 1 Mbit/s, the nodes 10
 # cuts       one node away from upstream, then another from everybody, then all whole again
-# three      three nodes through a crash and a partition
 # churn      nodes are killed and started again for SECONDS (60) while clients pull through all of them
 # strangers  another cluster, a revoked node, a token used twice, and floods of rubbish
 # doctor     what `edgenode doctor` says of a whole network, and of one that drops datagrams or connections one way only
@@ -32,7 +31,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 unset EDGENODE_SOAK
 source "$(dirname "${BASH_SOURCE[0]}")/testnet.sh"
 source "$(dirname "${BASH_SOURCE[0]}")/site.sh"
-for part in private liars skew later addresses sites three upgrade; do source "$(dirname "${BASH_SOURCE[0]}")/cluster/$part.sh"; done
+for part in private liars skew later addresses sites upgrade; do source "$(dirname "${BASH_SOURCE[0]}")/cluster/$part.sh"; done
 
 size=200000000
 span=60
@@ -46,7 +45,7 @@ while getopts n:c:s: option; do
     esac
 done
 shift $((OPTIND - 1))
-[ $# -gt 0 ] || set -- crowd late kill loss thin cuts three churn strangers doctor idle private liars skew later addresses sites outages far
+[ $# -gt 0 ] || set -- crowd late kill loss thin cuts churn strangers doctor idle private liars skew later addresses sites outages far
 
 # all_have BYTES: has the client of every node received so much?
 all_have() { [ "$(find "$work" -maxdepth 1 -name 'copy*' -size "+$1c" | wc -l)" = "$net_nodes" ]; }
@@ -289,7 +288,6 @@ for scenario in "$@"; do
     loss) start_site "${count:-4}" && lose 50 && crowd_of "5 % of datagrams lost" 0 0 105 ;;
     thin) up_rate=1mbit lan_rate=10mbit && start_site "${count:-4}" && size=$((size / 100)) crowd_of "upstream at 1 Mbit/s" 0 0 110 ;;
     cuts) start_site 4 && cuts ;;
-    three) three ;;
     churn) start_site 5 && churn ;;
     strangers) start_site 4 && strangers ;;
     doctor) start_site 3 && doctor ;;

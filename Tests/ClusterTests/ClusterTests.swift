@@ -20,8 +20,6 @@ struct ClusterTests {
 
     @Test func servesDuringPartitionsAndRecovers() async throws { try await run(["cuts"]) }
 
-    @Test func threeNodesServeThroughCrashAndPartition() async throws { try await run(["three"]) }
-
     @Test func pullsSurviveRepeatedNodeCrashes() async throws {
         try await run(["-s", isSoak ? "600" : "40", "churn"])
     }

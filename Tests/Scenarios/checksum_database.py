@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import io
+import re
 import subprocess
 import tempfile
 import zipfile
@@ -45,15 +46,16 @@ def sign(text):
 
 
 class ChecksumDatabase(Server):
-    def __init__(self, module, zips):
-        """`zips` maps fewer than 256 versions to their zips."""
+    def __init__(self, zips):
+        """`zips` has the zips of fewer than 256 module versions."""
         super().__init__()
         records = {}
-        for version, data in zips.items():
+        for data in zips:
             archive = zipfile.ZipFile(io.BytesIO(data))
             files = {name: archive.read(name) for name in archive.namelist()}
+            module, version = re.match(r"(.+?)@([^/]+)", archive.namelist()[0]).groups()
             mod = {"go.mod": files[f"{module}@{version}/go.mod"]}
-            records[version] = f"{module} {version} {h1(files)}\n{module} {version}/go.mod {h1(mod)}\n"
+            records[f"{module}@{version}"] = f"{module} {version} {h1(files)}\n{module} {version}/go.mod {h1(mod)}\n"
         leaves = [sha256(b"\x00" + record.encode()) for record in records.values()]
         head = f"go.sum database tree\n{len(leaves)}\n{encoded(tree_hash(leaves))}\n"
         key, signature = sign(head)
@@ -61,8 +63,8 @@ class ChecksumDatabase(Server):
         key_id = sha256(f"{NAME}\n".encode() + key)[:4]
         head += f"\n\N{EM DASH} {NAME} {encoded(key_id + signature)}\n"
         self.files = {"/latest": head.encode(), f"/tile/8/0/000.p/{len(leaves)}": b"".join(leaves)}
-        for number, (version, record) in enumerate(records.items()):
-            self.files[f"/lookup/{module}@{version}"] = f"{number}\n{record}\n{head}".encode()
+        for number, (name, record) in enumerate(records.items()):
+            self.files[f"/lookup/{name}"] = f"{number}\n{record}\n{head}".encode()
         self.table = f'[[sumdb]]\nname = "{NAME}"\nkey = "{NAME}+{key_id.hex()}+{encoded(key)}"\nurl = "{self.url}"\n'
 
     def answer(self, request):

@@ -74,7 +74,7 @@ class Table(unittest.TestCase):
         module = MODULES["Docker Hub or public"]
         with inside(f"/proc/{office.pid}/ns/net"):
             self.own_proxy, self.public_proxy = ModuleProxy(), ModuleProxy()
-            self.checksums = ChecksumDatabase(module, {"v1.0.0": module_zip(module)})
+            self.checksums = ChecksumDatabase([module_zip(module)])
         for server in self.own_proxy, self.public_proxy, self.checksums:
             self.addCleanup(server.close)
 

@@ -197,7 +197,7 @@ class ModuleDeltas(FullStores, UpdateScenario):
 
     def public(self, keys=""):
         """Returns the tables of a node that verifies v1.0.0 and v1.0.1 with a checksum database."""
-        sums = self.serve(ChecksumDatabase(LIB, {version: release(version) for version in ("v1.0.0", "v1.0.1")}))
+        sums = self.serve(ChecksumDatabase([release("v1.0.0"), release("v1.0.1")]))
         return f'[go]\n{keys}\nsumdb_wait = "30s"\n{sums.table}'
 
     def test_a_peer_in_another_zone(self):

@@ -142,7 +142,7 @@ class Tags(NameScenario):
 
 class Modules(NameScenario):
     def test_lists_queries_and_not_found_follow_the_newest_response(self):
-        database = self.serve(ChecksumDatabase("example.test/lib", {"v1.0.0": module_zip("example.test/lib")}))
+        database = self.serve(ChecksumDatabase([module_zip("example.test/lib")]))
         one, two = self.zone(2, more=database.table)
         files = {}
         self.proxy.hook = lambda request: (200, {}, files[request.path]) if request.path in files else (404, {}, b"not found")

@@ -2,17 +2,14 @@
 
 import json
 import shutil
-import socket
-import socketserver
-import struct
 import subprocess
 import tempfile
-import threading
 from contextlib import nullcontext
 from pathlib import Path
 from unittest import mock
 
 from harness import PROGRAM, ROOT, wait_until
+from internet import serve_dns
 from kubernetes_cluster import CONTROL, KUBELET, poll
 from kubernetes_images import application
 from kubernetes_release import NODE_IMAGE, ChartScenario, HeadOffice
@@ -206,21 +203,8 @@ class Pods(ChartScenario):
     def serve_dns(self):
         """The cluster has no DNS server. This one knows only the Service's full name, so the pod needs its search list."""
         address = self.cluster.api("GET", "/api/v1/namespaces/edgenode/services/edgenode")["spec"]["clusterIP"]
-        name = b"\x08edgenode\x08edgenode\x03svc\x07cluster\x05local\x00"
-
-        class Handler(socketserver.DatagramRequestHandler):
-            def handle(self):
-                query = self.rfile.read()
-                question = query[12:query.index(0, 12) + 5]
-                has_answer = question == name + struct.pack("!HH", 1, 1)
-                flags = 0x8180 if question.startswith(name) else 0x8183
-                record = struct.pack("!HHHIH", 0xC00C, 1, 1, 5, 4) + socket.inet_aton(address)
-                self.wfile.write(query[:2] + struct.pack("!5H", flags, 1, has_answer, 0, 0) + question + record * has_answer)
-
         with inside(f"/proc/{self.cluster.control.pid}/ns/net"):
-            server = self.enterContext(socketserver.UDPServer((CONTROL, 53), Handler))
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.addCleanup(server.shutdown)
+            serve_dns(self, CONTROL, {"edgenode.edgenode.svc.cluster.local": address}.get)
 
     def apply(self, heading, version):
         manifest = recipe(PAGE, heading).replace("till:1.4", f"till:{version}")

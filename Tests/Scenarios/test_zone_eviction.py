@@ -132,7 +132,7 @@ class FullNode(ZoneScenario):
         with zipfile.ZipFile(archive, "w") as files:
             files.writestr(f"{MODULE}@v1.0.0/go.mod", f"module {MODULE}\n")
             files.writestr(f"{MODULE}@v1.0.0/data", random.Random(0).randbytes(2 * MIB))
-        proxy, sums = self.serve(Server()), self.serve(ChecksumDatabase(MODULE, {"v1.0.0": archive.getvalue()}))
+        proxy, sums = self.serve(Server()), self.serve(ChecksumDatabase([archive.getvalue()]))
         proxy.hook = lambda request: (200, {}, archive.getvalue()) if request.path.endswith(".zip") else (404, {}, b"")
         full, other = self.zone(0, 64, tables=f'[go]\nupstreams = "{proxy.url}"\n{sums.table}')
         item, path = image("app"), f"/{MODULE}/@v/v1.0.0.zip"

@@ -56,7 +56,9 @@ def module_zip(path, version="v1.0.0"):
 class Server:
     """Answers by `hook(request)` if that returns something, else by `answer`. While `down`, it drops connections."""
 
-    address = "127.0.0.1"
+    address, port = "127.0.0.1", 0
+    # An `ssl.SSLContext`, for a server with TLS.
+    tls = None
 
     def __init__(self):
         self.hook, self.down, self.requests = lambda request: None, False, []
@@ -91,8 +93,10 @@ class Server:
             def handle_error(self, request, address):
                 """Nodes close connections whenever they like."""
 
-        self.listener = Listener((self.address, 0), Handler)
-        self.url = f"http://{self.address}:{self.listener.server_port}"
+        self.listener = Listener((self.address, self.port), Handler)
+        if self.tls:
+            self.listener.socket = self.tls.wrap_socket(self.listener.socket, server_side=True, do_handshake_on_connect=False)
+        self.url = f"http{'s' if self.tls else ''}://{self.address}:{self.listener.server_port}"
         threading.Thread(target=self.listener.serve_forever, args=(0.05,), daemon=True).start()
 
     def read_body(self, request):
