@@ -431,6 +431,10 @@ let testSupport: [Target] = [
 let testSuites: [Target] = [
     tests("SupportTests", ["Support", "ServerTesting", "NodeTestSupport", "Logging"]),
     tests("ZoneCopiesTests", ["Support", "PeerExchange", "CopyPlacement", "StatusReport", "ZoneCopies"]),
+    tests(
+        "ZoneSimulationTests",
+        ["Support", "Gossip", "PeerExchange", "PullThrough", "CopyPlacement", "ZoneCopies", "ServerTesting"],
+        optimized),
     tests("BandwidthTests", ["Support", "Bandwidth"]),
     tests("DeflateTests", ["Support", "Deflate", "StoreTestSupport"], optimized),
     tests(

@@ -1,0 +1,148 @@
+import CopyPlacement
+import Gossip
+import PeerExchange
+
+/// Tags, and the check of the promise.
+extension SimulatedZone {
+    typealias Answer = SimulatedNode.Answer
+
+    func noteUpstreamAnswer(_ image: UInt64, for tag: Int, at node: SimulatedNode) {
+        let (answer, previous) = (AnswerID(rawValue: image), node.answers[tag]?.record)
+        let record = NameRecord(upstreamSaid: answer, at: node.clock(at: time), took: 20, after: previous)
+        node.answers[tag] = Answer(record: record, isSecondHand: false, observed: time)
+        pulled[tag] = image
+        node.fresh.append(.tag(tag))
+        guard record.isNews(after: previous) else { return }
+        for neighbor in neighbors(of: node) { neighbor.answers[tag]?.record.note(later: answer) }
+    }
+
+    func resolveOffline(_ tag: Int, at node: SimulatedNode) throws(Violation) -> UInt64? {
+        if let answer = try newer(tag, at: node, from: neighbors(of: node)) { node.answers[tag] = answer }
+        return node.answers[tag]?.image
+    }
+
+    /// Offers a tag to the neighbors that have another value, and to as many others as it lacks copies.
+    func place(tag: Int, from node: SimulatedNode) throws(Violation) {
+        guard let image = node.answers[tag]?.image else { return }
+        let neighbors = neighbors(of: node)
+        let outdated = neighbors.filter { $0.answers[tag].map { $0.image != image } ?? false }
+        for target in outdated { try adopt(tag, at: target, from: node) }
+        let holders = neighbors.count { $0.answers[tag]?.image == image }
+        let targets = neighbors.filter { $0.answers[tag] == nil }
+            .sorted { $0.profile.outranks($1.profile, for: image) }
+        for target in targets.prefix(rule.missingCopies(besideHolders: holders)) {
+            try adopt(tag, at: target, from: node)
+        }
+    }
+
+    private func adopt(_ tag: Int, at target: SimulatedNode, from node: SimulatedNode) throws(Violation) {
+        guard let answer = try newer(tag, at: target, from: [node], isCopy: true) else { return }
+        target.answers[tag] = answer
+        // The new value changes the node's inventory.
+        for neighbor in neighbors(of: target) { neighbor.scans.noteChange(now: now) }
+    }
+
+    private func observation(_ tag: Int, at node: SimulatedNode) -> NameObservation? {
+        node.answers[tag]?.record.observation(at: node.clock(at: time))
+    }
+
+    /// Returns the answer that a node takes from its neighbors, or nil if it keeps its own.
+    private func newer(_ tag: Int, at node: SimulatedNode, from others: [SimulatedNode], isCopy: Bool = false)
+        throws(Violation) -> Answer?
+    {
+        let own = node.answers[tag]
+        if own != nil, defect == .ownAnswerWins { return nil }
+        let isTrusted = StatementTrust.trusts(
+            .trustedInZone, isNeighbor: true, neighborCount: nodes.count - 1)
+        var (sources, statements): ([Answer], [StatementRules.Statement]) = ([], [])
+        for other in others {
+            guard let answer = other.answers[tag], let observation = observation(tag, at: other),
+                isCopy || !answer.isSecondHand || defect != .copiedNamesAreNotStated
+            else { continue }
+            sources.append(answer)
+            statements.append(
+                .init(observation, isTrusted: isTrusted, isNeighbor: true, isSecondHand: answer.isSecondHand))
+        }
+        guard let (chosen, position) = decide(statements, over: observation(tag, at: node), at: node) else {
+            return nil
+        }
+        var answer = Answer(
+            record: NameRecord(chosen, at: node.clock(at: time)), isSecondHand: true,
+            observed: sources[position].observed)
+        guard let own else { return answer }
+        answer.record.note(replaces: AnswerID(rawValue: own.image))
+        if answer.image == own.image {
+            (answer.isSecondHand, answer.observed) = (own.isSecondHand, max(own.observed, answer.observed))
+        } else if answer.observed < own.observed, !wasRolledBack(tag) {
+            throw .tagMovedBackward
+        }
+        return answer
+    }
+
+    private func decide(
+        _ statements: [StatementRules.Statement], over own: NameObservation?, at node: SimulatedNode
+    ) -> (NameObservation, position: Int)? {
+        guard defect == .wallClocksDecide else {
+            return StatementRules.verdict(statements, over: own, wall: node.clock(at: time).wall).map {
+                ($0.observation, $0.supporters[0])
+            }
+        }
+        return statements.enumerated().filter { $1.observation.checked > own?.checked ?? -1 }
+            .max { $0.element.observation.checked < $1.element.observation.checked }
+            .map { ($1.observation, $0) }
+    }
+
+    // MARK: the promise
+
+    /// Checks that in an outage, and without any one node, all others serve the last pulled image of each tag.
+    func checkPromise() throws(Violation) {
+        for (tag, image) in pulled.sorted(by: <) {
+            let holders = nodes.filter { $0.images.contains(image) }
+            try checkCopies(of: image, holders: holders)
+            // Only the loss of a holder can matter, and the nodes without an answer all behave alike.
+            let informed = nodes.filter { $0.answers[tag] != nil }
+            for lost in informed.shuffled(using: &random).prefix(3) {
+                let survivors = nodes.filter { $0 !== lost }
+                for node in survivors.shuffled(using: &random).prefix(4) {
+                    try checkVersion(of: tag, is: image, at: node, beside: survivors.filter { $0 !== node })
+                }
+            }
+        }
+    }
+
+    private func checkCopies(of image: UInt64, holders: [SimulatedNode]) throws(Violation) {
+        guard holders.count < 2, !givenUp.contains(image) else { return }
+        guard isCrowded else { throw .contentMissing }
+        // The loss of a machine takes content with it that had no room for a second copy.
+        let others = nodes.filter { !$0.images.contains(image) }
+        let hasRoom = others.contains { $0.lowWatermark - $0.used >= size(of: image) }
+        guard holders.isEmpty || !hasRoom else { throw .contentMissing }
+    }
+
+    private func checkVersion(
+        of tag: Int, is image: UInt64, at node: SimulatedNode, beside others: [SimulatedNode]
+    ) throws(Violation) {
+        counts.pullsChecked += 1
+        let served = try newer(tag, at: node, from: others) ?? node.answers[tag]
+        guard served?.image != image else { return }
+        // The lost node may have had the only evidence, or its answer may never have been copied for lack of any.
+        let isExcused = [nodes, others + [node]].contains { isOrderUnknown(of: tag, among: $0) }
+        guard served != nil, isExcused else { throw .wrongVersion }
+        counts.unknownOrders += 1
+    }
+
+    /// Whether reboots have erased the evidence that would order the answers for a tag. The check does not ask
+    /// the rule under test: two exact ages must suffice, and so must a history that no clock contradicts.
+    private func isOrderUnknown(of tag: Int, among nodes: [SimulatedNode]) -> Bool {
+        let observations = nodes.compactMap { observation(tag, at: $0) }
+        if wasRolledBack(tag) { return !observations.allSatisfy { $0.maximumAge != nil } }
+        let current = observations.filter { $0.answer.rawValue == pulled[tag] }
+        return observations.contains { old in
+            !current.contains { new in
+                let isYounger = new.estimatedAge ?? 0 < old.estimatedAge ?? .max
+                let isAfter = new.replaced.contains(old.answer) && isYounger && old.checked < new.checked
+                return old.answer == new.answer || isAfter || new.maximumAge != nil && old.maximumAge != nil
+            } && !current.isEmpty
+        }
+    }
+}

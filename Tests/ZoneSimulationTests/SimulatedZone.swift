@@ -1,0 +1,216 @@
+import CopyPlacement
+import Gossip
+import ServerTesting
+import Support
+import ZoneCopies
+
+/// A zone whose nodes make their decisions with the real planners. The stores, the network and the clocks are
+/// models, and the steps follow `ZoneCopier`, `ZoneEviction` and `NameResolver`.
+final class SimulatedZone {
+    /// A defect that the checks must catch.
+    enum Defect: CaseIterable {
+        case evictionIgnoresStandings
+        case evictionTrustsInventories
+        case replacementsDisplaceDuplicates
+        case lostCopiesAreNotReplaced
+        case ownAnswerWins
+        case wallClocksDecide
+        case copiedNamesAreNotStated
+    }
+
+    /// The promise that was broken.
+    enum Violation: Error, Equatable {
+        case lastCopyEvicted
+        case copyingDoesNotEnd
+        case contentMissing
+        case tagMovedBackward
+        case wrongVersion
+    }
+
+    /// What has happened, so that a test can tell that the runs exercised it.
+    struct Counts {
+        var copies = 0
+        var evictions = 0
+        var refusedEvictions = 0
+        var losses = 0
+        var pullsChecked = 0
+        var unknownOrders = 0
+    }
+
+    static let year: Int64 = 31_536_000_000
+    static let epoch = Int64(TrustedClock.build.seconds) * 1000 + year
+    private static let start = ContinuousClock.now
+    private static let tagCount = 12
+    private static let largestImage: Int64 = 40
+    /// A fast clock, a very fast one, and a machine that starts without a clock.
+    private static let clockErrors = [1_200_000, 5 * year, -8 * year]
+
+    let rule = CopyRule(copies: 2)
+    let defect: Defect?
+    /// Whether the stores are too small for two copies of everything.
+    let isCrowded: Bool
+    var random: SeededRandom
+    var nodes: [SimulatedNode] = []
+    var time: Int64 = 0
+    var counts = Counts()
+    var sizes: [UInt64: Int64] = [:]
+    /// The last image that a client got from the upstream for each tag.
+    var pulled: [Int: UInt64] = [:]
+    /// The images that the zone had no room to keep.
+    var givenUp: Set<UInt64> = []
+
+    private var rolledBack: Set<Int> = []
+    private var upstream: [Int: (image: UInt64, previous: UInt64?)] = [:]
+    private var isOffline = false
+    private var nodeCount = 0
+
+    init(seed: UInt64, defect: Defect? = nil) {
+        (random, self.defect) = (SeededRandom(seed: seed), defect)
+        isCrowded = seed % 3 == 0
+        nodeCount = [2, 3, 3, 4, 5, 8, 3, 20, 3, 50][Int(seed % 10)]
+        for _ in 0..<nodeCount { nodes.append(newNode()) }
+        for tag in 0..<Self.tagCount { publish(tag) }
+    }
+
+    var now: ContinuousClock.Instant { Self.start + .milliseconds(time) }
+
+    /// Alternates between a turbulent minute and a calm time, after which the promise must hold.
+    func run() throws(Violation) {
+        for _ in 0..<5 {
+            for _ in 0..<60 {
+                try disturb()
+                try step(seconds: 1)
+            }
+            heal()
+            try settle()
+            try checkPromise()
+            // A machine is lost for good, and an empty one takes its place.
+            changingMembers { nodes[pick(nodes.count)] = newNode() }
+            try settle()
+            time += Int64(pick(3)) * 3_600_000
+        }
+    }
+
+    func neighbors(of node: SimulatedNode) -> [SimulatedNode] {
+        nodes.filter { $0 !== node && $0.isUp && $0.side == node.side }
+    }
+
+    func wasRolledBack(_ tag: Int) -> Bool { rolledBack.contains(tag) }
+
+    func pick(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }
+
+    // MARK: events
+
+    private func disturb() throws(Violation) {
+        switch pick(30) {
+        case 0..<8: publish(pick(Self.tagCount))
+        case 8: rollBack(pick(Self.tagCount))
+        case 9: isOffline.toggle()
+        case 10: changingMembers { nodes[pick(nodes.count)].isUp = false }
+        case 11, 12: changingMembers { reboot(nodes[pick(nodes.count)]) }
+        case 13 where pick(3) == 0: changingMembers { for node in nodes { node.side = pick(2) } }
+        case 14: changingMembers { for node in nodes { node.side = 0 } }
+        default: break
+        }
+        // Most clients use the first node, and a release is pulled through several at once.
+        let tag = pick(Self.tagCount)
+        for index in [0, pick(nodes.count), pick(nodes.count)].prefix(pick(4)) where nodes[index].isUp {
+            try pull(tag, through: nodes[index])
+        }
+    }
+
+    private func publish(_ tag: Int) {
+        let image = UInt64(sizes.count + 1)
+        sizes[image] = 1 + Int64(pick(Int(Self.largestImage)))
+        upstream[tag] = (image, upstream[tag]?.image)
+    }
+
+    private func rollBack(_ tag: Int) {
+        guard let current = upstream[tag], let previous = current.previous else { return }
+        upstream[tag] = (previous, current.image)
+        rolledBack.insert(tag)
+    }
+
+    /// At most one clock is wrong at a time, as "The order of answers" in Sources/Node/cluster.md requires.
+    private func reboot(_ node: SimulatedNode) {
+        let mayBeWrong = nodes.allSatisfy { $0 === node || $0.clockError == 0 }
+        node.reboot(at: time, clockError: mayBeWrong && pick(2) == 0 ? Self.clockErrors[pick(3)] : 0)
+    }
+
+    private func heal() {
+        isOffline = false
+        changingMembers {
+            for node in nodes {
+                node.side = 0
+                if !node.isUp { reboot(node) }
+            }
+        }
+    }
+
+    /// A run pulls about 1,300 units. A roomy zone has space for two copies even without its largest node.
+    private func newNode() -> SimulatedNode {
+        let share = isCrowded ? 300 / Int64(nodeCount) : 4500 / Int64(nodeCount - 1)
+        let capacity = max(share, (isCrowded ? 2 : 4) * Self.largestImage) * Int64(1 + pick(3))
+        return SimulatedNode(StoreProfile(tag: random.next(), capacity: capacity, isSteady: pick(4) > 0))
+    }
+
+    /// Tells each node's schedule which members have come or gone through `change`.
+    private func changingMembers(_ change: () -> Void) {
+        func view(_ node: SimulatedNode) -> Set<[UInt64]> {
+            Set(neighbors(of: node).map { [$0.profile.tag, $0.boot] })
+        }
+        func key(_ node: SimulatedNode) -> [UInt64] { [node.profile.tag, node.boot] }
+        let before = Dictionary(uniqueKeysWithValues: nodes.map { (key($0), view($0)) })
+        change()
+        for node in nodes where node.isUp {
+            let (old, new) = (before[key(node)] ?? [], view(node))
+            if !old.isSubset(of: new) { node.scans.noteMembers(delay: ScanSchedule.grace, now: now) }
+            if !new.isSubset(of: old) { node.scans.noteMembers(delay: ScanSchedule.settling, now: now) }
+        }
+    }
+
+    private func pull(_ tag: Int, through node: SimulatedNode) throws(Violation) {
+        time += 100
+        let image = isOffline ? try resolveOffline(tag, at: node) : upstream[tag]?.image
+        guard let image else { return }
+        let isInZone = isAvailable(image, to: node)
+        if !isOffline { noteUpstreamAnswer(image, for: tag, at: node) }
+        guard isInZone || !isOffline else { return }
+        store(image, at: node)
+        if !isInZone { node.fresh.append(.image(image)) }
+    }
+
+    // MARK: background work
+
+    private func step(seconds: Int64) throws(Violation) {
+        time += seconds * 1000
+        gossip()
+        for node in nodes where node.isUp { try copy(from: node) }
+        try evictAtOnce()
+    }
+
+    /// Delivers about half of the changed inventories, so that nodes often act on outdated ones.
+    private func gossip() {
+        for sender in nodes where sender.isUp {
+            let images = Set(sender.images)
+            for receiver in neighbors(of: sender) where receiver.inventories[sender.profile.tag] != images {
+                receiver.scans.noteChange(now: now)
+                if pick(2) == 0 { receiver.inventories[sender.profile.tag] = images }
+            }
+        }
+    }
+
+    /// Runs until no node has anything to do.
+    private func settle() throws(Violation) {
+        let limit = counts.copies + 4 * sizes.count
+        for _ in 0..<150 {
+            try step(seconds: 1)
+            guard counts.copies <= limit else { break }
+            guard nodes.allSatisfy(\.fresh.isEmpty) else { continue }
+            guard let next = nodes.compactMap(\.scans.next).min() else { return }
+            for _ in 0..<3 { gossip() }
+            time += max(0, Int64((next - now) / .milliseconds(1)))
+        }
+        throw .copyingDoesNotEnd
+    }
+}

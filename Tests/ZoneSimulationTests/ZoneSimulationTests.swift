@@ -1,0 +1,47 @@
+import Foundation
+import Testing
+
+/// Zones of 2 to 50 unequal nodes, with reboots, lost machines, partitions, outages, moving tags, full stores
+/// and wrong clocks.
+@Suite("Zone simulation") struct ZoneSimulationTests {
+    private static let seedCount: UInt64 =
+        ProcessInfo.processInfo.environment["EDGENODE_SOAK"] == "1" ? 1500 : 90
+
+    @Test func aZoneKeepsItsPromiseAndCopyingEnds() {
+        var runs: [SimulatedZone.Counts] = []
+        for seed in 1...Self.seedCount {
+            let zone = SimulatedZone(seed: seed)
+            #expect(throws: Never.self, "seed \(seed), \(zone.nodes.count) nodes") { try zone.run() }
+            runs.append(zone.counts)
+        }
+        func total(_ count: (SimulatedZone.Counts) -> Int) -> Int { runs.map(count).reduce(0, +) }
+        print(
+            "zone simulation: \(total(\.pullsChecked)) pulls checked, \(total(\.unknownOrders)) with an unknown order,",
+            "\(total(\.copies)) copies, \(total(\.evictions)) duplicates and \(total(\.losses)) only copies evicted"
+        )
+        for count in [\SimulatedZone.Counts.copies, \.evictions, \.refusedEvictions, \.losses] {
+            #expect(total { $0[keyPath: count] } > runs.count)
+        }
+        #expect(total(\.unknownOrders) * 100 < total(\.pullsChecked))
+    }
+
+    @Test(arguments: [
+        (SimulatedZone.Defect.evictionIgnoresStandings, SimulatedZone.Violation.lastCopyEvicted),
+        (.evictionTrustsInventories, .lastCopyEvicted),
+        (.replacementsDisplaceDuplicates, .copyingDoesNotEnd),
+        (.lostCopiesAreNotReplaced, .contentMissing),
+        (.ownAnswerWins, .wrongVersion),
+        (.wallClocksDecide, .tagMovedBackward),
+        (.copiedNamesAreNotStated, .wrongVersion),
+    ]) func aDefectIsCaught(defect: SimulatedZone.Defect, as expected: SimulatedZone.Violation) {
+        let isCaught = (1...Self.seedCount).contains { seed in
+            do throws(SimulatedZone.Violation) {
+                try SimulatedZone(seed: seed, defect: defect).run()
+                return false
+            } catch {
+                return error == expected
+            }
+        }
+        #expect(isCaught)
+    }
+}
