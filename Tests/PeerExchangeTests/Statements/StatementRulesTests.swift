@@ -100,23 +100,12 @@ import enum ChunkStore.Visibility
             verdict([resolver, same], resolvers: [0]) == Answer(resolver, signers(2, 0)))
     }
 
-    @Test func trustsSinglePeerOnlyInTwoNodeZone() throws {
-        let (here, there) = (try Zone("here"), try Zone("there"))
-        func believed(_ members: [(Int, Zone, Roles)]) -> Set<NodeID> {
-            StatementTrust.trusted(
-                among: members.map { (self.members[$0.0].id, $0.1, $0.2) }, by: here)
-        }
-        #expect(believed([(1, here, []), (2, there, []), (3, there, [])]) == Set(signers(1)))
-        #expect(believed([(1, here, []), (2, here, []), (3, there, .resolver)]) == Set(signers(3)))
-        #expect(believed([(1, here, .resolver), (2, here, [])]) == Set(signers(1)))
-        #expect(believed([(1, there, [])]).isEmpty)
-    }
-
     @Test(
         arguments: [
             (.trustedInZone, true, 49, true), (.trustedInZone, false, 1, false),
             (.untrustedInZone, true, 1, false),
-            ([], true, 1, true), ([], true, 2, false), ([.untrustedInZone, .resolver], false, 0, true),
+            ([], false, 1, false), (.resolver, true, 2, true), ([], true, 1, true), ([], true, 2, false),
+            ([.untrustedInZone, .resolver], false, 0, true),
         ] as [(Roles, Bool, Int, Bool)])
     func trustsByCertificateAndZone(roles: Roles, isNeighbor: Bool, count: Int, isTrusted: Bool) {
         #expect(StatementTrust.trusts(roles, isNeighbor: isNeighbor, neighborCount: count) == isTrusted)

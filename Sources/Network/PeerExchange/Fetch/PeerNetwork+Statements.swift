@@ -40,9 +40,13 @@ extension PeerNetwork {
 
     /// The members whose statement this node trusts on its own.
     package var trustedMembers: Set<NodeID> {
-        // A member of the zone that was shut down has left, but still counts.
-        StatementTrust.trusted(
-            among: gossip.members.map { ($0.node, $0.zone, $0.roles) }, by: gossip.credentials.zone)
+        let (zone, sole) = (gossip.credentials.zone, gossip.soleNeighbor)
+        let trusted = gossip.members.filter {
+            // Gossip decides which of the members that have gone still count toward the size of the zone.
+            StatementTrust.trusts(
+                $0.roles, isNeighbor: $0.zone == zone, neighborCount: $0.node == sole ? 1 : 2)
+        }
+        return Set(trusted.map(\.node))
     }
 
     /// Returns the names whose content could be fetched from reachable members.

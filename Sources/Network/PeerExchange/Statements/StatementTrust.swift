@@ -13,15 +13,4 @@ package enum StatementTrust {
         // A certificate with neither bit is trusted in a zone of two, where no third node could confirm it.
         return roles.contains(.trustedInZone) || neighborCount == 1
     }
-
-    /// Returns the members whose statement a node in `zone` trusts on its own.
-    /// - Parameter members: all other members, reachable or not.
-    package static func trusted(
-        among members: [(node: NodeID, zone: Zone, roles: Roles)], by zone: Zone
-    ) -> Set<NodeID> {
-        let count = members.count { $0.zone == zone }
-        return Set(
-            members.lazy.filter { trusts($0.roles, isNeighbor: $0.zone == zone, neighborCount: count) }
-                .map(\.node))
-    }
 }
