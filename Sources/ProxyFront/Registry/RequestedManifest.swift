@@ -257,7 +257,6 @@ struct RequestedManifest: RegistryResource {
     // MARK: statements of peers
 
     var isMutable: Bool { if case .tag = reference { true } else { false } }
-    var isFixedByPin: Bool { true }
     var statedLimit: Int64? { isMutable ? Manifest.limit : nil }
 
     private var availability: ImageAvailability {

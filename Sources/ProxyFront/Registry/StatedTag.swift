@@ -22,9 +22,17 @@ struct StatedTag: StatedName {
     }
 
     var isMutable: Bool { true }
-    var isFixedByPin: Bool { true }
     var keepsRefusals: Bool { true }
     var statedLimit: Int64? { Manifest.limit }
+
+    /// A pinned tag is never revalidated, so even its first copy would fix it at a value that nobody has chosen.
+    /// The same holds while a push of the tag waits for its registry.
+    func isFixed(at own: Digest?) async throws -> Bool {
+        let store = manifestStore.coordinator.store
+        if try await store.isPinned(name) { return true }
+        guard let own else { return false }
+        return try await store.references(to: own).contains { PendingPush($0)?.target == name }
+    }
 
     func link(to digest: Digest) -> ReferenceName { repository.referenceName(of: digest) }
 

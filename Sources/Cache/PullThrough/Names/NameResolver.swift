@@ -96,9 +96,7 @@ struct NameResolver: Sendable {
     private func isFixed(_ own: OwnAnswer?) async throws -> Bool {
         let content = own.flatMap { $0.isNotFound ? nil : $0.reference }
         if let content, !subject.isMutable || coordinator.isAuthoritative(content) { return true }
-        // A pinned tag is never revalidated, so a copy would fix it at a value that nobody has chosen.
-        guard subject.isFixedByPin, content != nil || isCopy else { return false }
-        return try await coordinator.store.isPinned(name)
+        return try await subject.isFixed(at: content?.digest)
     }
 
     /// Drops the "not found" answers that say nothing about the content that somebody has.

@@ -50,15 +50,15 @@ extension FetchCoordinator {
     /// Stores a response of the upstream for a mutable name with its record, and tells the neighbors if it is new.
     /// - Parameters:
     ///   - start: when the request was sent.
-    ///   - write: stores the response, and returns whether that succeeded. A standalone node has no record.
-    func recordUpstream(
+    ///   - write: stores the response. A standalone node has no record.
+    func recordUpstream<Result: Sendable>(
         _ answer: AnswerID, for name: ReferenceName, since start: ContinuousClock.Instant,
-        write: (NameRecord?) async -> Bool
-    ) async -> Bool {
-        guard let peers else { return await write(nil) }
+        write: (NameRecord?) async throws -> Result
+    ) async rethrows -> Result {
+        guard let peers else { return try await write(nil) }
         let now = clockReading
         let took = Int64(((.now - start) / .milliseconds(1)).rounded(.up))
-        return await answerLock(for: name).locked {
+        return try await answerLock(for: name).locked {
             let previous = (try? await ownAnswer(for: name))?.record
             let record = NameRecord(upstreamSaid: answer, at: now, took: took, after: previous)
             if record.isNews(after: previous) {
@@ -66,7 +66,16 @@ extension FetchCoordinator {
                     await peers.announce(answer, for: name, orNotFound: NegativeEntryNames.entry(for: name))
                 }
             }
-            return await write(record)
+            return try await write(record)
+        }
+    }
+
+    /// Points a mutable name at stored content that a client has just pushed through this node.
+    package func setPushed(_ reference: Reference) async throws {
+        try await recordUpstream(AnswerID(reference.digest), for: reference.name, since: .now) { record in
+            var reference = reference
+            reference.record = record
+            try await store.setReference(reference)
         }
     }
 

@@ -8,8 +8,8 @@ package protocol StatedName: Sendable {
     /// Whether the upstream may give the name other content.
     var isMutable: Bool { get }
 
-    /// Whether a pin fixes the name's content, in addition to keeping it.
-    var isFixedByPin: Bool { get }
+    /// Returns whether no statement may change the name, whose present content is `own`.
+    func isFixed(at own: Digest?) async throws -> Bool
 
     /// Whether "not found" responses are persisted for use during an outage.
     var keepsRefusals: Bool { get }
@@ -34,7 +34,7 @@ package protocol StatedName: Sendable {
 }
 
 extension StatedName {
-    package var isFixedByPin: Bool { false }
+    package func isFixed(at own: Digest?) async throws -> Bool { false }
     package var keepsRefusals: Bool { false }
     package var isPrivate: Bool { false }
     package var statedLimit: Int64? { nil }

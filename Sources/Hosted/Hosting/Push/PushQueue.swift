@@ -100,7 +100,7 @@ package final class PushQueue: QueuedPushes {
         reference.name = push.repository.referenceName(of: tag)
         let now = coordinator.clock.now
         (reference.learned, reference.checked, reference.verified) = (now, now, .notApplicable)
-        try await store.setReference(reference)
+        try await coordinator.setPushed(reference)
     }
 
     /// Returns whether a tag has an undelivered push, in which case the registry need not be queried.
