@@ -1,4 +1,4 @@
-"""A Go checksum database for a few module zips."""
+"""A Go checksum database that can grow."""
 
 import base64
 import hashlib
@@ -33,39 +33,56 @@ def tree_hash(leaves):
     return sha256(b"\x01" + tree_hash(leaves[:half]) + tree_hash(leaves[half:]))
 
 
-def sign(text):
-    """Returns a new Ed25519 public key, and its signature of the text."""
+def openssl(words, **files):
     with tempfile.TemporaryDirectory() as folder:
-
-        def openssl(words):
-            return subprocess.check_output(["openssl", *words.split()], cwd=folder)
-
-        Path(folder, "text").write_text(text)
-        openssl("genpkey -algorithm ed25519 -out key")
-        return openssl("pkey -in key -pubout -outform DER")[-32:], openssl("pkeyutl -sign -inkey key -rawin -in text")
+        for name, data in files.items():
+            Path(folder, name).write_bytes(data)
+        return subprocess.check_output(["openssl", *words.split()], cwd=folder)
 
 
 class ChecksumDatabase(Server):
     def __init__(self, zips):
-        """`zips` has the zips of fewer than 256 module versions."""
         super().__init__()
-        records = {}
+        self.secret = openssl("genpkey -algorithm ed25519")
+        key = b"\x01" + openssl("pkey -in key -pubout -outform DER", key=self.secret)[-32:]
+        self.key_id = sha256(f"{NAME}\n".encode() + key)[:4]
+        self.table = f'[[sumdb]]\nname = "{NAME}"\nkey = "{NAME}+{self.key_id.hex()}+{encoded(key)}"\nurl = "{self.url}"\n'
+        self.records, self.leaves, self.files = {}, [], {}
+        self.add(zips)
+
+    def add(self, zips, after=0):
+        """Appends `after` unrelated records and then those of the zips, and signs the new tree. It must stay below 65,536 records."""
+        self.leaves += [sha256(b"\x00%d" % number) for number in range(len(self.leaves), len(self.leaves) + after)]
         for data in zips:
             archive = zipfile.ZipFile(io.BytesIO(data))
             files = {name: archive.read(name) for name in archive.namelist()}
             module, version = re.match(r"(.+?)@([^/]+)", archive.namelist()[0]).groups()
             mod = {"go.mod": files[f"{module}@{version}/go.mod"]}
-            records[f"{module}@{version}"] = f"{module} {version} {h1(files)}\n{module} {version}/go.mod {h1(mod)}\n"
-        leaves = [sha256(b"\x00" + record.encode()) for record in records.values()]
-        head = f"go.sum database tree\n{len(leaves)}\n{encoded(tree_hash(leaves))}\n"
-        key, signature = sign(head)
-        key = b"\x01" + key
-        key_id = sha256(f"{NAME}\n".encode() + key)[:4]
-        head += f"\n\N{EM DASH} {NAME} {encoded(key_id + signature)}\n"
-        self.files = {"/latest": head.encode(), f"/tile/8/0/000.p/{len(leaves)}": b"".join(leaves)}
-        for number, (name, record) in enumerate(records.items()):
-            self.files[f"/lookup/{name}"] = f"{number}\n{record}\n{head}".encode()
-        self.table = f'[[sumdb]]\nname = "{NAME}"\nkey = "{NAME}+{key_id.hex()}+{encoded(key)}"\nurl = "{self.url}"\n'
+            record = f"{module} {version} {h1(files)}\n{module} {version}/go.mod {h1(mod)}\n"
+            self.records[f"{module}@{version}"] = f"{len(self.leaves)}\n{record}"
+            self.leaves.append(sha256(b"\x00" + record.encode()))
+        head = f"go.sum database tree\n{len(self.leaves)}\n{encoded(tree_hash(self.leaves))}\n"
+        signature = openssl("pkeyutl -sign -inkey key -rawin -in text", key=self.secret, text=head.encode())
+        head += f"\n\N{EM DASH} {NAME} {encoded(self.key_id + signature)}\n"
+        self.files["/latest"] = head.encode()
+        self.files |= {f"/lookup/{name}": f"{record}\n{head}".encode() for name, record in self.records.items()}
+        roots = [tree_hash(self.leaves[start : start + 256]) for start in range(0, len(self.leaves) - 255, 256)]
+        for level, hashes in enumerate((self.leaves, roots)):
+            for start in range(0, len(hashes), 256):
+                self.files[tile_path(level, start // 256, len(hashes))] = b"".join(hashes[start : start + 256])
 
     def answer(self, request):
         return (200, {}, self.files[request.path]) if request.path in self.files else (404, {}, b"not found")
+
+
+def tile_path(level, number, count):
+    """The path of a tile, at a level that has `count` hashes."""
+    width = count - number * 256
+    return f"/tile/8/{level}/{number:03}" + (f".p/{width}" if width < 256 else "")
+
+
+def proof_paths(lookup):
+    """The paths of the tiles with which a new client verifies a lookup response."""
+    record, size = int(lookup.split(b"\n")[0]), int(lookup.split(b"go.sum database tree\n")[1].split(b"\n")[0])
+    paths = {tile_path(0, number, size) for number in (record // 256, (size - 1) // 256)}
+    return paths | ({tile_path(1, 0, size // 256)} if size >= 256 else set())
