@@ -338,7 +338,7 @@ let node: [Target] = [
             "FleetModel", "Workloads", "FeatureSettings", "Support", "Bandwidth", "HTTPFront", "Upstream",
             "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "OCI", "Access", "Routing", "StatusReport",
             "BucketStore", "ProxyFront", "NodeConfig", "NodeEnvironment", "NodeLogging", "Logging", "NIOCore",
-            "NIOPosix", "CopyPlacement", "ZoneCopies",
+            "NIOPosix", "ZoneCopies",
         ], compact),
     library(
         "NodeHealth",
@@ -430,7 +430,12 @@ let testSupport: [Target] = [
 
 let testSuites: [Target] = [
     tests("SupportTests", ["Support", "ServerTesting", "NodeTestSupport", "Logging"]),
-    tests("ZoneCopiesTests", ["Support", "PeerExchange", "CopyPlacement", "StatusReport", "ZoneCopies"]),
+    tests(
+        "ZoneCopiesTests",
+        [
+            "Support", "ChunkStore", "PeerExchange", "PullThrough", "CopyPlacement", "StatusReport",
+            "ZoneCopies",
+        ]),
     tests(
         "ZoneSimulationTests",
         ["Support", "Gossip", "PeerExchange", "PullThrough", "CopyPlacement", "ZoneCopies", "ServerTesting"],

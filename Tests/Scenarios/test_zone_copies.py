@@ -160,14 +160,16 @@ class Outage(ZoneScenario):
         self.publish(first, "app:gone", Image("gone"))
         wait_until(lambda: all(why(node, "registry.test/app:prod").get("digest") == new.digest for node in nodes), "all have the new tag", 40)
         self.wait_for_copies(first)
+        time.sleep(0.5)
+        sent = metric(first, "copies_sent_total")
         del self.registry.manifests["app", "gone"]
         self.expect(first.ask("GET", "/v2/registry.test/app/manifests/gone"), 404)
-        wait_until(lambda: "no longer exists upstream" in second.log + third.log, "the copy of the tag is removed")
+        wait_until(lambda: metric(first, "copies_sent_total") > sent, "the tag's holder learns of the deletion", 30)
         self.cut()
         first.stop()
         for node in (second, third):
             self.pull(node, "app:prod", new)
-            self.assertNotEqual(node.ask("GET", "/v2/registry.test/app/manifests/gone").status, 200)
+            self.expect(node.ask("GET", "/v2/registry.test/app/manifests/gone"), 404)
 
     def test_private_content_goes_only_to_nodes_with_the_role_and_stays_private(self):
         self.registry.logins = {basic("node", "secret")}

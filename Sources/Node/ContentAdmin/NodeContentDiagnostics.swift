@@ -127,7 +127,7 @@ package struct NodeContentDiagnostics: ContentDiagnostics {
         }
     }
 
-    package func noteRemoval(of names: [ReferenceName]) { coordinator.copyHints.note(.byOperator(names)) }
+    package func noteRemoval(of names: [ReferenceName]) { coordinator.copyHints.noteRemoval(of: names) }
 
     package func holders(of subject: ContentTarget) async -> [String] {
         labels(of: await nodes(with: subject).complete)

@@ -23,13 +23,20 @@ import ZoneCopies
         #expect(try pauses(after: .stored, count: 4) == [0, 0, 60, 120])
     }
 
-    @Test func onlyARefusalHoldsUpNewContent() {
+    @Test func aLackOfRoomDoesNotHoldUpNewContent() {
         var ledger = CopyLedger()
         ledger.note(.noRoom, of: 1, for: .replacement, now: start)
         ledger.note(.refused, of: 2, for: .new, now: start)
         #expect(ledger.standingOutcome(of: 1, for: .replacement, now: start)?.outcome == .noRoom)
         #expect(ledger.standingOutcome(of: 1, for: .new, now: start) == nil)
         #expect(ledger.standingOutcome(of: 2, for: .new, now: start)?.outcome == .refused)
+    }
+
+    @Test func equalAnswersAreNotOfferedBackAndForth() {
+        var ledger = CopyLedger()
+        for _ in 0..<3 { ledger.note(.held, of: 1, for: .new, now: start) }
+        #expect(ledger.standingOutcome(of: 1, for: .new, now: start)?.outcome == .held)
+        #expect(ledger.standingOutcome(of: 1, for: .urgent, now: start) == nil)
     }
 
     @Test(arguments: [(CopyOutcome.failed, 6), (.refused, 0), (.superseded, 0)])

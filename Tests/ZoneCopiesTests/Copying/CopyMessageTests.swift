@@ -15,7 +15,8 @@ import ZoneCopies
     @Test func theReleasedMessagesKeepTheirMeaning() throws {
         let never = Date(timeIntervalSince1970: 0)
         let zip = Reference(
-            name: try ReferenceName("go/example.com/m@v1.0.0.zip"), digest: Digest(of: "zip".utf8), size: 3000,
+            name: try ReferenceName("go/example.com/m@v1.0.0.zip"), digest: Digest(of: "zip".utf8),
+            size: 3000,
             learned: never, checked: never, origin: .upstream("proxy.test"), contentType: "application/zip",
             verified: .verified, access: .public)
         let offer = CopyOffer(
@@ -23,7 +24,7 @@ import ZoneCopies
             items: [CopyOffer.Item(zip, idle: .seconds(90))])
         let requests: [String: CopyRequest] = [
             "offer": .offer(offer, isBusy: true),
-            "withdrawal": .withdrawal([9], deleted: [try ReferenceName("oci/registry.test/app:v1")]),
+            "withdrawal": .withdrawal([9]),
         ]
         for (name, request) in requests {
             #expect(try CopyRequest(parsing: fixture(name) + [42]) == request)

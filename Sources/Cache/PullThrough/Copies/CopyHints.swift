@@ -4,25 +4,22 @@ import Synchronization
 
 /// What the endpoints know about names, and the store's events do not tell the zone's copying.
 package final class CopyHints: Sendable {
-    /// A removal that must not be undone by another copy.
-    package enum Removal: Sendable {
-        case byOperator([ReferenceName])
-        case deletedUpstream(ReferenceName)
-    }
+    package typealias RemovalHandler = @Sendable ([ReferenceName]) -> Void
 
     private struct State {
-        var handler: (@Sendable (Removal) -> Void)?
+        var handler: RemovalHandler?
         var requested = ExpiringCache<Int, Void>(limit: 16_384)
     }
 
     private let state = Mutex(State())
 
     /// Sets or removes the handler, which must not block. Without one, nothing is recorded.
-    package func observe(_ handler: (@Sendable (Removal) -> Void)?) {
+    package func observe(_ handler: RemovalHandler?) {
         state.withLock { $0.handler = handler }
     }
 
-    package func note(_ removal: Removal) { state.withLock { $0.handler }?(removal) }
+    /// Reports a removal by an operator or an upstream, which must not be undone by another copy.
+    package func noteRemoval(of names: [ReferenceName]) { state.withLock { $0.handler }?(names) }
 
     /// Records a client's request that missed the cache. The store counts only the hits.
     package func noteRequest(of name: ReferenceName) {

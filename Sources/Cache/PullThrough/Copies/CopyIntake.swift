@@ -8,7 +8,7 @@ package enum CopyOutcome: UInt8, Hashable, Sendable {
     case held = 1
     /// The receiver keeps a newer, wider or pinned value under the name.
     case superseded = 2
-    /// The receiver is downloading the item for a client.
+    /// The receiver is downloading the item for a client, or waits for the rest of a tag's image.
     case arriving = 3
     case noRoom = 4
     /// The receiver's settings, its trust or the verification rule the copy out.

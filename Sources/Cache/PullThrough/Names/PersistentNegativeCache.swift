@@ -110,7 +110,9 @@ package struct NegativeEntryNames: NameSharing {
     package func kind(of name: ReferenceName) -> SharedName { .mutable }
 
     /// Returns the name of the negative entry for `name`, or nil if that would be too long.
-    static func entry(for name: ReferenceName) -> ReferenceName? { try? ReferenceName(start + name.text) }
+    package static func entry(for name: ReferenceName) -> ReferenceName? {
+        try? ReferenceName(start + name.text)
+    }
 
     /// Returns the name that a negative entry is about, or nil if `name` is not a negative entry.
     package static func subject(of name: ReferenceName) -> ReferenceName? {

@@ -102,7 +102,7 @@ package struct ManifestStore: Sendable {
     package func forget(_ name: ReferenceName) async {
         do {
             guard try await store.removeReference(name) else { return }
-            coordinator.copyHints.note(.deletedUpstream(name))
+            coordinator.copyHints.noteRemoval(of: [name])
             logger.notice("removed \(name) because it no longer exists upstream")
         } catch {
             logger.error("failed to remove \(name), which no longer exists upstream: \(error)")

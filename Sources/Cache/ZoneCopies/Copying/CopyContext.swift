@@ -60,8 +60,10 @@ final class CopyContext: Sendable {
             if seconds >= 0.1 { load = (bytes, now, Double(bytes - load.bytes) >= Self.busyRate * seconds) }
             return load.isBusy
         }
-        return isServing || coordinator.metrics.inFlight.value > coordinator.parkedCount
+        return isServing || isDownloading
     }
+
+    var isDownloading: Bool { coordinator.metrics.inFlight.value > coordinator.parkedCount }
 
     func id(of name: ReferenceName) -> InventoryID {
         InventoryID(reference: name, secret: network.gossip.credentials.secret)

@@ -32,7 +32,7 @@ package struct CopyLedger: Sendable {
     /// - Parameter key: identifies the item and the member.
     package func standingOutcome(of key: Int, for reason: CopyOffer.Reason, now: Instant) -> Entry? {
         guard let entry = entries.value(for: key, now: now), now < entry.retry else { return nil }
-        return reason == .replacement || entry.outcome == .refused ? entry : nil
+        return Self.applies(entry.outcome, to: reason) ? entry : nil
     }
 
     @discardableResult
@@ -41,7 +41,7 @@ package struct CopyLedger: Sendable {
     )
         -> Entry?
     {
-        guard reason == .replacement || outcome == .refused else { return nil }
+        guard Self.applies(outcome, to: reason) else { return nil }
         let count = entries.value(for: key, now: now).flatMap { $0.outcome == outcome ? $0.count : nil } ?? 0
         let delay: Duration =
             switch outcome {
@@ -54,6 +54,12 @@ package struct CopyLedger: Sendable {
         let entry = Entry(outcome: outcome, retry: now + delay, count: count + 1)
         entries.set(entry, for: key, until: now + Self.lifetime)
         return entry
+    }
+
+    /// New content is offered at once, unless the member has refused it or has it in another form. Two members
+    /// would otherwise offer each other equal answers forever, because confirming a name stores it anew.
+    private static func applies(_ outcome: CopyOutcome, to reason: CopyOffer.Reason) -> Bool {
+        reason == .replacement || outcome == .refused || reason == .new && outcome == .held
     }
 
     package var hasWithdrawals: Bool { withdrawn.count > 0 }

@@ -79,9 +79,8 @@ final class CopyReceiver: Sendable {
             arrived.yield(job)
             return await result(of: JobKey(node: peer.id, id: offer.id), isBusy: isBusy)
         case .poll(let id, let isBusy): return await result(of: JobKey(node: peer.id, id: id), isBusy: isBusy)
-        case .withdrawal(let ids, let deleted):
+        case .withdrawal(let ids):
             context.ledger.withLock { for id in ids { $0.withdraw(id, now: .now) } }
-            if context.network.trustedMembers.contains(peer.id) { await forget(deleted) }
             return .ok([])
         case nil: return .unsupported
         }
@@ -102,22 +101,6 @@ final class CopyReceiver: Sendable {
         guard let result = try? await job.result.value(within: Self.pollTime) else { return .ok([]) }
         jobs.withLock { $0.remove(key) }
         return .ok(result.encoded)
-    }
-
-    /// Removes the tags that this node knows only from peers, unless it has a reason to keep them.
-    private func forget(_ tags: [ReferenceName]) async {
-        let store = context.store
-        for name in tags where context.host.intake()?.kind(of: name) == .statement {
-            do {
-                guard try await store.peekReference(name)?.isFromPeers == true,
-                    !store.tagsInUse.contains(name.text), try await !store.isPinned(name)
-                else { continue }
-                try await store.removeReference(name)
-                context.logger.notice("removed the copy of \(name) because it no longer exists upstream")
-            } catch {
-                context.logger.warning("failed to remove \(name), which no longer exists upstream: \(error)")
-            }
-        }
     }
 
     // MARK: taking an offer
@@ -249,21 +232,31 @@ final class CopyReceiver: Sendable {
         guard !job.isAborted.load(ordering: .relaxed), !Task.isCancelled else { return .failed }
         do {
             guard item.kind == .statement else { return try await intake.receive(offered, from: source) }
-            switch await context.coordinator.adopt(offered.name, from: job.peer.id, names: context.view.names)
-            {
-            case .stored: return .stored
-            case .alreadySame: return .held
-            case .ownIsNewer: return .superseded
-            case .orderUnknown, .notTrusted: return .refused
-            case .incomplete: return .failed
-            case .failed(let reason): throw CopySource.Failure(reason)
-            }
+            return try await adopt(offered, from: job.peer.id)
         } catch {
             if (error as? CopySource.Failure)?.isFinal == true {
                 job.isAborted.store(true, ordering: .relaxed)
             }
             context.logger.debug("failed to copy \(offered.name) from \(source.origin): \(error)")
             return (error as? StoreError)?.isRefusedWrite == true ? .noRoom : .failed
+        }
+    }
+
+    private func adopt(_ offered: Reference, from node: NodeID) async throws -> CopyOutcome {
+        let adoption = await context.coordinator.adopt(offered.name, from: node, names: context.view.names)
+        switch adoption {
+        case .stored, .alreadySame:
+            // While a tag's new image is incomplete, the sender states the previous one.
+            if NegativeEntryNames.subject(of: offered.name) == nil,
+                let cached = try await context.store.reference(offered.name), cached.digest != offered.digest
+            {
+                return .arriving
+            }
+            return adoption == .stored ? .stored : .held
+        case .incomplete: return .arriving
+        case .ownIsNewer: return .superseded
+        case .orderUnknown, .notTrusted: return .refused
+        case .failed(let reason): throw CopySource.Failure(reason)
         }
     }
 }

@@ -46,9 +46,8 @@ package enum CopyRequest: Hashable, Sendable {
     case offer(CopyOffer, isBusy: Bool)
     /// Asks again for the result of an offer.
     case poll(id: UInt64, isBusy: Bool)
-    /// The inventory IDs of names that were removed on purpose, and the tags among them that the upstream has
-    /// deleted.
-    case withdrawal([UInt64], deleted: [ReferenceName])
+    /// The inventory IDs of names that were removed on purpose.
+    case withdrawal([UInt64])
 
     static let withdrawalLimit = 4096
     private static let nameLimit = ReferenceName.maximumByteCount
@@ -73,12 +72,9 @@ package enum CopyRequest: Hashable, Sendable {
             self = .offer(offer, isBusy: flags & 1 != 0)
         case 2: self = .poll(id: try reader.read(), isBusy: try reader.read(UInt8.self) & 1 != 0)
         case 3:
-            var (ids, deleted): ([UInt64], [ReferenceName]) = ([], [])
+            var ids: [UInt64] = []
             for _ in 0..<(try reader.readCount(limit: Self.withdrawalLimit)) { ids.append(try reader.read()) }
-            for _ in 0..<(try reader.readCount(limit: CopyOffer.itemLimit)) {
-                deleted.append(try Self.name(from: &reader))
-            }
-            self = .withdrawal(ids, deleted: deleted)
+            self = .withdrawal(ids)
         default: return nil
         }
     }
@@ -122,12 +118,10 @@ package enum CopyRequest: Hashable, Sendable {
             writer.write(UInt8(2))
             writer.write(id)
             writer.write(UInt8(isBusy ? 1 : 0))
-        case .withdrawal(let ids, let deleted):
+        case .withdrawal(let ids):
             writer.write(UInt8(3))
             writer.writeNumber(ids.count)
             for id in ids { writer.write(id) }
-            writer.writeNumber(deleted.count)
-            for name in deleted { writer.writeText(name.text) }
         }
         return writer.bytes
     }

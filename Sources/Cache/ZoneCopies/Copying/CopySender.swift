@@ -63,14 +63,7 @@ struct CopySender: Sendable {
             $0.verified != .unverified && view.names.kind(of: $0.name) != .own
         }
         let holders = await view.holders(of: references)
-        var named: [Int: [NodeID]] = [:]
-        for page in references.indices.filter({ view.names.kind(of: references[$0].name) == .mutable })
-            .batches(of: 200)
-        {
-            let nodes = await context.network.gossip.holders(
-                of: page.map { context.id(of: references[$0].name) })
-            named.merge(zip(page, nodes)) { first, _ in first }
-        }
+        let named = await holdersOfAnyValue(of: references)
         return references.indices.compactMap { index in
             let (reference, nodes) = (references[index], Set(holders[index].map(\.member.node)))
             let missing =
@@ -80,12 +73,29 @@ struct CopySender: Sendable {
                 named[index]?.contains($0.member.node) == true && !nodes.contains($0.member.node)
             }
             guard missing > 0 || !outdated.isEmpty, intake.kind(of: reference.name) != nil,
-                !context.isWithdrawn(reference.name)
+                !context.isWithdrawn(reference.name),
+                reference.access == .public || !context.store.isHosted(reference.digest)
             else { return nil }
             return Placement(
                 item: CopyOffer.Item(reference, idle: .zero), missing: missing, outdated: outdated,
                 holders: nodes)
         }
+    }
+
+    /// Returns, by index, the members that have any answer for a mutable name, including "not found".
+    private func holdersOfAnyValue(of references: [Reference]) async -> [Int: [NodeID]] {
+        var names: [(index: Int, name: ReferenceName)] = []
+        for (index, name) in references.map(\.name).enumerated()
+        where context.view.names.kind(of: name) == .mutable {
+            let other = NegativeEntryNames.subject(of: name) ?? NegativeEntryNames.entry(for: name)
+            for case let name? in [name, other] { names.append((index, name)) }
+        }
+        var holders: [Int: [NodeID]] = [:]
+        for page in names.batches(of: 200) {
+            let nodes = await context.network.gossip.holders(of: page.map { context.id(of: $0.name) })
+            for (entry, nodes) in zip(page, nodes) { holders[entry.index, default: []] += nodes }
+        }
+        return holders
     }
 
     /// Adds the items' ages, and removes those that are about to expire or that no client has pulled.
@@ -195,7 +205,7 @@ struct CopySender: Sendable {
                     remainder.note(
                         context.ledger.withLock { $0.note(outcome, of: key, for: reason, now: .now) })
                     // A neighbor that failed to take over a name still has the old value.
-                    if outcome == .failed, placements[index].missing <= 0 {
+                    if outcome == .arriving || outcome == .failed && placements[index].missing <= 0 {
                         remainder.unplaced.append(items[index].reference.name)
                     }
                 }
@@ -261,20 +271,12 @@ struct CopySender: Sendable {
     }
 
     /// Tells the neighbors not to replace the copies of removed names.
-    func withdraw(_ names: [ReferenceName], deletedUpstream deleted: [ReferenceName]) async {
-        let ids = (names + deleted).map { context.id(of: $0).rawValue }
-        // Only a member that has a tag learns its name, which may be private.
-        let holders = await context.network.gossip.holders(of: deleted.map(context.id))
+    func withdraw(_ names: [ReferenceName]) async {
+        let batches = names.map { context.id(of: $0).rawValue }.batches(of: CopyRequest.withdrawalLimit)
         _ = try? await context.receivers.map(\.member.node).concurrentMap(atOnce: 8) { node in
-            let held = zip(deleted, holders).filter { $1.contains(node) }.map(\.0)
-            let requests =
-                ids.batches(of: CopyRequest.withdrawalLimit).map {
-                    CopyRequest.withdrawal(Array($0), deleted: [])
-                }
-                + held.batches(of: CopyOffer.itemLimit).map { .withdrawal([], deleted: Array($0)) }
-            for request in requests {
-                _ = await context.network.call(
-                    .copies, request.encoded, at: node, within: .small(.seconds(3)))
+            for ids in batches {
+                let request = CopyRequest.withdrawal(Array(ids)).encoded
+                _ = await context.network.call(.copies, request, at: node, within: .small(.seconds(3)))
             }
         }
     }

@@ -18,7 +18,7 @@ package final class ZoneCopier: Sendable {
         var freshTimes: (first: Instant, last: Instant)?
         /// New names that a later attempt may place, and its time.
         var retries: (names: [ReferenceName: Int], due: Instant)?
-        var removals: [CopyHints.Removal] = []
+        var removed: [ReferenceName] = []
         /// The names that wait for a client's first pull.
         var deferred: Set<ReferenceName> = []
         var scans = ScanSchedule()
@@ -66,7 +66,7 @@ package final class ZoneCopier: Sendable {
         coordinator.store.observe { [weak self] event in
             if case .named(let references) = event { self?.noteStored(references) }
         }
-        coordinator.copyHints.observe { [weak self] in self?.note($0) }
+        coordinator.copyHints.observe { [weak self] in self?.noteRemoval(of: $0) }
         view.observe { [hasViewChanged] in hasViewChanged.update { $0 = true } }
         network.services.handle(.copies) { [weak receiver] request, peer in
             await receiver?.answer(request, from: peer) ?? .busy(1000)
@@ -113,29 +113,17 @@ package final class ZoneCopier: Sendable {
         name.text.hasPrefix("sumdb/") && name.text.hasSuffix("/head")
     }
 
-    private func note(_ removal: CopyHints.Removal) {
-        let names =
-            switch removal {
-            case .byOperator(let names): names
-            case .deletedUpstream(let name): [name]
-            }
+    private func noteRemoval(of names: [ReferenceName]) {
         context.ledger.withLock {
             for name in names { $0.withdraw(context.id(of: name).rawValue, now: .now) }
         }
-        state.update { $0.removals.append(removal) }
+        state.update { $0.removed += names }
     }
 
     private func announceRemovals() async throws {
         while true {
-            try await state.wait { !$0.removals.isEmpty }
-            var (removed, deleted): ([ReferenceName], [ReferenceName]) = ([], [])
-            for removal in state.update({ exchange(&$0.removals, with: []) }) {
-                switch removal {
-                case .byOperator(let names): removed += names
-                case .deletedUpstream(let name): deleted.append(name)
-                }
-            }
-            await sender.withdraw(removed, deletedUpstream: deleted)
+            try await state.wait { !$0.removed.isEmpty }
+            await sender.withdraw(state.update { exchange(&$0.removed, with: []) })
         }
     }
 
@@ -200,11 +188,15 @@ package final class ZoneCopier: Sendable {
                     do { unplaced += try await offer(new: page) } catch { log(error) }
                 }
             }
-            let again = Dictionary(unplaced.map { ($0, (names[$0] ?? 0) + 1) }) { first, _ in first }
-                .filter { $0.value < Self.attemptLimit }
+            // A tag may wait for layers that take hours to arrive.
+            let highest = context.isDownloading ? Self.attemptLimit - 1 : Self.attemptLimit
+            let attempts = Dictionary(unplaced.map { ($0, min((names[$0] ?? 0) + 1, highest)) }) { first, _ in
+                first
+            }
+            let again = attempts.filter { $0.value < Self.attemptLimit }
             state.update { state in
                 if let fewest = again.values.min() { state.retries = (again, .now + .seconds(1 << fewest)) }
-                if again.count < unplaced.count { state.scans.noteChange(now: .now) }
+                if again.count < attempts.count { state.scans.noteChange(now: .now) }
             }
         }
     }
