@@ -15,6 +15,8 @@ pulls=()
 declare -A roles=() clocks=() programs=()
 # More lines about upstream for every node's configuration.
 upstream_settings=""
+# The value of cluster.copies, or empty for the default. Scenarios that must know which nodes have a blob set it to 1.
+copies=""
 trap 'net_down; rm -rf "$work" "$work".*' EXIT
 trap 'exit 130' INT TERM
 
@@ -88,6 +90,7 @@ $upstream_settings
 
 [cluster]
 listen = "$2:4891"
+${copies:+copies = $copies}
 CONFIGURATION
 }
 

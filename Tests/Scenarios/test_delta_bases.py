@@ -148,7 +148,7 @@ class OtherTransfers(FullStores, UpdateScenario):
         other, new = image(FILES[:12]), image(fixed(FILES[:5]))
         source = self.registry(new)
         source.add("other", "v1", other)
-        shop = ("shop", "", below("cluster") + LIMITED)
+        shop = ("shop", "copies = 1", below("cluster") + LIMITED)
         _, first, second = self.zones(("office", "parent = true", self.upstream(source)), shop, shop)
         self.pull(second, "v1", other, repository=OTHER)
         self.pull(first, "v1", new)

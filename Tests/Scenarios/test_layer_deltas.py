@@ -370,7 +370,7 @@ class Cluster(FullStores, UpdateScenario):
     def test_a_parent_in_the_cluster_and_a_base_on_a_neighbour(self):
         old, new = builds()
         office = ("office", "parent = true", self.upstream(self.registry(old, new)))
-        _, first, second = self.zones(office, ("shop", "", CLUSTER_PARENT), ("shop", "", CLUSTER_PARENT))
+        _, first, second = self.zones(office, *[("shop", "copies = 1", CLUSTER_PARENT)] * 2)
         self.pull(second, "v1", old)
         self.pull(first, "v2", new)
         self.assert_delta(first)

@@ -21,7 +21,7 @@ class Tiles(ModuleScenario, ClusterScenario):
             fields = {"name": self.about["databaseName"], "key": self.about["databaseKey"], "url": url}
             table = "[[sumdb]]\n" + "".join(f"{key} = {json.dumps(value)}\n" for key, value in fields.items())
             node.stop()
-            node.write("cluster.toml", f'[registry]\npublic = false\n{node.base}[go]\nupstreams = "{self.about["url"]}"\n{table}')
+            node.write("cluster.toml", f'[registry]\npublic = false\n{node.base}copies = 1\n[go]\nupstreams = "{self.about["url"]}"\n{table}')
             node.start()
         self.wait_for_peers(nodes)
 

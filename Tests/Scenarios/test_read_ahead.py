@@ -328,7 +328,7 @@ class Parents(SiteScenario, ClusterScenario):
         parent, child = self.cluster(2, OPEN)
         for node, more in (parent, f'parent = true\n[go]\nupstreams = "{source.url}"\n'), (child, '[go]\n[upstream]\nparent = "cluster"\n'):
             node.stop()
-            node.write("cluster.toml", f"sumdb = []\n[registry]\npublic = false\n{node.base}{more}{OPEN}")
+            node.write("cluster.toml", f"sumdb = []\n[registry]\npublic = false\n{node.base}copies = 1\n{more}{OPEN}")
             node.start()
         self.wait_for_peers([parent, child])
         self.assert_info_is_read_ahead(child, parent)
