@@ -14,7 +14,10 @@ package struct CopyLedger: Sendable {
         fileprivate let count: Int
 
         /// Whether the offer is repeated even if nothing else happens in the zone.
-        package var isRepeated: Bool { [.failed, .noRoom, .arriving].contains(outcome) && count <= 6 }
+        package var isRepeated: Bool {
+            let isDelayedReplacement = outcome == .stored && count >= CopyLedger.promptReplacements
+            return ([.failed, .noRoom, .arriving].contains(outcome) || isDelayedReplacement) && count <= 6
+        }
     }
 
     private static let lifetime = Duration.seconds(86_400)
