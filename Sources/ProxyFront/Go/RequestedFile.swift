@@ -278,10 +278,17 @@ struct RequestedFile: NamedResource {
         return { PeerLists.sharedLines($0) }
     }
 
-    /// Does not pin a checksum.
+    /// Does not pin a checksum, but rejects a file that contradicts a pin.
     func content(of statement: Reference, _ file: PeerFile) async -> NamedContent? {
         guard ModuleFileValidator.rejectionReason(to: file.bytes, as: resource) == nil else { return nil }
         var found = content(file, resource.identity == nil ? .notApplicable : .unverified, nil)
+        if let module = resource.identity, !check.hasDatabase(module.path), await check.pins.holds(name) {
+            guard
+                let (verified, sum) = try? await verify(
+                    file.bytes, from: file.peer.origin, check.begin(module))
+            else { return nil }
+            found = content(file, verified, sum)
+        }
         if sources.isPrivate(statement.access, from: statement.origin) { found.reference.access = .private }
         return found
     }
