@@ -1,6 +1,7 @@
 """A cluster of real nodes on loopback, each with an address of its own."""
 
 import json
+import shutil
 
 from harness import Scenario, wait_until
 from ports import free_network
@@ -12,6 +13,19 @@ def status(node):
 
 def alive_peers(node):
     return sum(peer["state"] == "alive" for peer in status(node).get("peers") or [])
+
+
+def trust(node):
+    """Returns whether their zone trusts the members that `node` knows, including itself, in the order of their names."""
+    report = json.loads(node.command("peers", "--json").stdout)
+    return [member["trust"] for member in sorted([report, *report["peers"]], key=lambda member: member["name"])]
+
+
+def copy_data(fixture, node):
+    """Gives a node the data directory of a fixture, whose modes Git does not keep."""
+    data = shutil.copytree(fixture, node.folder / ".local/share/edgenode")
+    for path in data.rglob("*"):
+        path.chmod(0o700 if path.is_dir() else 0o600)
 
 
 def wait_for_states(node, **states):

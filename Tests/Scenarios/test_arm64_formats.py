@@ -83,6 +83,7 @@ SCENARIOS = {
     "tls-grants": ["test_tls_grants.Grants.test_the_released_format_opens"],
     "vulnerabilities": ["test_vulnerabilities.Released"],
     "whole-layers": ["test_full_disks.Reasons.test_the_released_formats_open"],
+    "zone-trust": ["test_cluster_trust.Invitations.test_other_changes_of_a_certificate_keep_the_trust"],
 }
 # The fixtures that the class Fixtures opens itself, because only Swift tests do so on amd64.
 OPENED_HERE = {*STORES, "distributed-settings", "inventory-fields", "layer-delta-2", "site-clients"}

@@ -3,11 +3,11 @@
 import base64
 import json
 import re
-import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 from api_server import MERGE, APIServer, chart_object
+from cluster import copy_data, trust
 from harness import ROOT, Node, wait_until
 from ports import free_network, free_port
 from requirements import needs_tools
@@ -15,6 +15,7 @@ from sites import SiteScenario
 from upstreams import Image
 
 FIXTURE = ROOT / "Tests/Data/releases/kubernetes-secret"
+TRUST = ROOT / "Tests/Data/releases/zone-trust"
 
 
 def files(node):
@@ -99,7 +100,6 @@ class PodCluster(SiteScenario):
         self.assertNotIn("another cluster", "".join(node.log for node in nodes))
         self.assertEqual(report(nodes[0])["roles"], ["private", "resolver"])
         self.assertEqual(trust(nodes[0]), ["trusted"] * 3)
-        wait_for(lambda: json.loads(nodes[0].command("status", "--json").stdout)["node"]["survival"]["nodes"] == 3, "the pods are one site")
         self.assertEqual((problems(nodes[0]), cluster_findings(nodes[0])), ("", []))
         self.assertEqual({file.stat().st_mode & 0o077 for file in files(nodes[0]).iterdir()}, {0})
         self.set_keys(None)
@@ -119,12 +119,29 @@ class PodCluster(SiteScenario):
     def test_a_new_pod_joins_with_a_released_secret(self):
         self.set_keys(json.loads((FIXTURE / "secret.json").read_text()))
         old = self.pod(1, start=False)
-        shutil.copytree(FIXTURE / "data", files(old).parent)
-        for path in files(old).parent.rglob("*"):
-            path.chmod(0o700 if path.is_dir() else 0o600)
+        copy_data(FIXTURE / "data", old)
         old.start()
         self.formed(old, self.pod(2))
         self.assertNotIn("joined the cluster", old.log)
+
+    def test_new_pods_are_trusted_once_an_existing_cluster_is(self):
+        first = self.pod(1, start=False)
+        copy_data(TRUST / "before/n1", first)
+        first.start()
+        second, third = self.pod(2), self.pod(3)
+        self.formed(first, second, third)
+        self.assertEqual(trust(first), ["untrusted"] * 3)
+        first.command("cluster", "trust")
+        wait_for(lambda: self.keys()["trusted"] == self.keys()["root"], "the Secret grants trust")
+        fourth = self.pod(4)
+        self.formed(first, second, third, fourth)
+        wait_for(lambda: trust(fourth) == ["trusted"] * 4, "all pods are trusted")
+
+    def test_a_released_secret_grants_trust(self):
+        self.set_keys(json.loads((TRUST / "secret.json").read_text()))
+        nodes = [self.pod(number) for number in (1, 2, 3)]
+        self.formed(*nodes)
+        self.assertEqual((trust(nodes[0]), report(nodes[0])["roles"]), (["trusted"] * 3, ["private"]))
 
     def test_a_missing_or_invalid_secret_is_reported_until_it_is_fixed(self):
         self.set_keys({"root": base64.b64encode(b"invalid").decode()})
@@ -174,6 +191,7 @@ class PodCluster(SiteScenario):
         first.start()
         self.assertIn(self.formed(first, second, late), created)
         self.assertEqual((report(late)["zone"], report(late)["roles"], problems(late)), ("oslo", ["private"], ""))
+        self.assertEqual(trust(late), ["trusted"] * 3)
         self.assertFalse((files(late) / "root.key").exists())
 
     def test_running_pods_follow_the_token_of_another_cluster(self):

@@ -60,6 +60,13 @@ class Sudo(Scenario):
         replacement.command("cluster", "init")
         self.assert_owned(replacement.data)
 
+    def test_a_token_file_in_a_directory_of_root_belongs_to_the_node(self):
+        node, file = self.service(), self.node().folder / "join.token"
+        for _ in range(2):
+            node.command("cluster", "init", "--token-file", file)
+        self.assertEqual((file.stat().st_uid, file.stat().st_mode & 0o777), (OWNER.pw_uid, 0o600))
+        self.assert_owned(node.data)
+
     def test_a_private_directory_is_imported_into_a_running_node(self):
         node, cache = self.service(), self.node().folder
         node.start()
