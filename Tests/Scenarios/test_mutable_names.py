@@ -152,16 +152,17 @@ class Modules(NameScenario):
 
         moved, added, removed = "/example.test/lib/@v/main.info", "/example.test/new/@latest", "/example.test/lib/@v/branch.info"
         listed = "/example.test/lib/@v/list"
-        for node, state in (
-            (one, {listed: b"v1.0.0\n", moved: info("v1.0.0"), removed: info("v1.0.0")}),
-            (two, {listed: b"v1.0.0\nv1.1.0\n", moved: info("v1.1.0"), added: info("v0.1.0")}),
-        ):
+
+        def publish(state, *nodes):
             files.clear()
             files.update(state)
-            for path in listed, moved, added, removed:
-                self.expect(node.ask("GET", path), 200 if path in files else 404)
-            if node is one:
-                self.shut_down(one)
+            for node in nodes:
+                for path in listed, moved, added, removed:
+                    self.expect(node.ask("GET", path, headers=RENEW), 200 if path in files else 404)
+
+        publish({listed: b"v1.0.0\n", moved: info("v1.0.0"), removed: info("v1.0.0")}, one, two)
+        self.shut_down(one)
+        publish({listed: b"v1.0.0\nv1.1.0\n", moved: info("v1.1.0"), added: info("v0.1.0")}, two)
         head = self.expect(two.ask("GET", f"/sumdb/{NAME}/latest"), 200).body
         self.cut()
         database.down = True

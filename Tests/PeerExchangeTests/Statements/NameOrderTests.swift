@@ -108,6 +108,15 @@ import Testing
         }
     }
 
+    @Test func noticeToThirdNodeOrdersAnswers() throws {
+        var (off, holder) = (Self.node((Self.old, 1)), Self.node((Self.old, 1)))
+        let late = Self.node((Self.new, 2))
+        off.reboot(at: Self.hour, clockError: -Self.epoch)
+        #expect(try off.follows(holder, late, at: Self.hour) == Self.old)
+        holder.record?.note(later: Self.new)
+        #expect(try off.follows(holder, late, at: Self.hour) == Self.new)
+    }
+
     @Test(arguments: [false, true]) func rollbackIsNotUndone(sawBothMoves: Bool) throws {
         var missed = Self.node((Self.old, 1), (Self.new, 2))
         var back =

@@ -47,6 +47,12 @@ package struct NameObservation: Hashable, Sendable {
         (maximumAge, estimatedAge) = (took, 0)
     }
 
+    /// Adds an earlier answer to the end of the history.
+    mutating func note(replaces earlier: AnswerID) {
+        guard earlier != answer, !replaced.contains(earlier) else { return }
+        replaced = replaced.prefix(Self.historyLimit - 1) + [earlier]
+    }
+
     /// Returns the evidence that holds even if one of two observations of the same answer is forged.
     func confirmed(by other: NameObservation) -> NameObservation {
         func older(_ first: Int64?, _ second: Int64?) -> Int64? {

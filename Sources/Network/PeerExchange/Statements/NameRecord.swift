@@ -75,10 +75,7 @@ package struct NameRecord: Hashable, Sendable {
     }
 
     /// Notes that this record takes the place of the node's previous answer.
-    package mutating func note(replaces answer: AnswerID) {
-        guard answer != observation.answer, !observation.replaced.contains(answer) else { return }
-        observation.replaced = observation.replaced.prefix(NameObservation.historyLimit - 1) + [answer]
-    }
+    package mutating func note(replaces answer: AnswerID) { observation.note(replaces: answer) }
 
     // MARK: encoding (Sources/ChunkStore/store-format.md)
 

@@ -34,6 +34,12 @@ package enum StatementRules {
         -> Verdict?
     {
         var candidates = trusted(statements, wall: wall)
+        // A neighbor that had an answer can know its successor, even if the successor's observer never saw it.
+        for earlier in candidates.map(\.observation) {
+            for index in candidates.indices where candidates[index].observation.answer == earlier.successor {
+                candidates[index].observation.note(replaces: earlier.answer)
+            }
+        }
         var best: Verdict?
         if let own {
             candidates.removeAll { own.isNewer(than: $0.observation) }
