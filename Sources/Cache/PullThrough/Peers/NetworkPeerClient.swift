@@ -3,6 +3,7 @@ import Gossip
 import PeerExchange
 import Support
 import Synchronization
+import Upstream
 
 /// The `PeerClient` that reaches peers over the network.
 package final class NetworkPeerClient: PeerClient {
@@ -16,8 +17,12 @@ package final class NetworkPeerClient: PeerClient {
 
     package func whole(_ request: ContentRequest, limit: Int, waits: Bool) async -> PeerFile? {
         let leases = ActiveLeases.current
+        // A child in this node's zone holds the lease while it waits for this node.
+        let isForChild = RequestChain.current.hops.contains { hop in
+            members.contains { $0.isNear && $0.name.text.hasPrefix(hop.id) }
+        }
         let (object, lease) = await network.fetchWhole(
-            request, limit: limit, waits: waits && leases?.isEmpty ?? true)
+            request, limit: limit, waits: waits && !isForChild && leases?.isEmpty ?? true)
         if let lease { leases?.hold(lease) }
         guard let object else { return nil }
         return PeerFile(bytes: object.bytes, metadata: object.metadata, peer: PeerName(object.peer))
@@ -26,10 +31,19 @@ package final class NetworkPeerClient: PeerClient {
     package func choose(
         _ request: ContentRequest, having present: [Range<Int64>], localZoneFailed: Bool
     ) async -> PeerChoice {
+        // A child in this node's zone holds the lease while it waits for this node.
+        let isForChild = RequestChain.current.hops.contains { hop in
+            members.contains { $0.isNear && $0.name.text.hasPrefix(hop.id) }
+        }
+        if isForChild, case .reference(let name) = request.subject,
+            await network.cached([name], isVerifiable: request.supplier == .anyMember).isEmpty
+        {
+            return .upstream(lease: nil)
+        }
         switch await network.decide(request, having: present, localZoneFailed: localZoneFailed) {
         case .peers(let transfer, let node, let lease):
-            .peers(body(transfer, at: node), lease: lease)
-        case .upstream(let lease, let isBusy): .upstream(lease: lease, isBusy: isBusy)
+            return .peers(body(transfer, at: node), lease: lease)
+        case .upstream(let lease, let isBusy): return .upstream(lease: lease, isBusy: isBusy)
         }
     }
 
