@@ -56,6 +56,7 @@ SCENARIOS = {
     "login": ["test_identity_login.Revocation.test_the_first_formats_open"],
     "login-2": ["test_identity_uncertain.Sessions.test_the_second_formats_open"],
     "login-proofs": ["test_containerd_logins.Files.test_proofs_are_private_limited_to_their_registry_and_removed"],
+    "member-histories": ["test_discovery.Departed.test_the_stored_histories_apply"],
     "name-records": ["test_mutable_names.Tags.test_the_released_record_is_read"],
     "platform-claims": ["test_guests.Platforms.test_the_stored_claims_apply"],
     "protections": ["test_protection.Pins.test_the_released_records_are_read"],

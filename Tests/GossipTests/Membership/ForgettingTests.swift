@@ -124,9 +124,9 @@ struct ForgettingTests {
     }
 
     @Test mutating func newMemberLearnsWhoIsDeadAndTakesVacantPosition() throws {
-        let (forgotten, dead) = (try join(), try join())
-        stop(forgotten)
+        stop(try join())
         bench.skip(.seconds(20 * 3600))
+        let dead = try join()
         stop(dead)
         bench.skip(.seconds(5 * 3600))
         let new = try join()
