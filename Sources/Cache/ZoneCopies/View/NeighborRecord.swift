@@ -24,6 +24,8 @@ struct NeighborRecord: Sendable {
     private static let exchangePause = Duration.seconds(1)
     private static let retries = Backoff(initial: .seconds(1), maximum: .seconds(60))
     private static let remeasurements = Backoff(initial: .seconds(2), maximum: .seconds(86400))
+    /// The number of measurements after which the next one is due in more than eight minutes.
+    private static let rareMeasurements = 4
 
     var declaration: StoreDeclaration?
     /// Whether the member's release has no profiles.
@@ -63,12 +65,13 @@ struct NeighborRecord: Sendable {
         let isRepeated =
             measured?.link == link && (measured?.locality == .unmeasured) == (result.locality == .unmeasured)
         measurements = isRepeated ? measurements + 1 : 0
+        if result.repetition == .rarely { measurements = max(measurements, Self.rareMeasurements) }
         measured = (link, result.locality)
         let delay =
             result.locality == .unmeasured
             ? Self.retries.delay(doublings: measurements)
             : Self.remeasurements.delay(doublings: 2 * measurements)
-        measureAt = result.isProvisional ? now + delay : nil
+        measureAt = result.repetition == .never ? nil : now + delay
     }
 
     /// - Parameter version: nil if the exchange failed.
