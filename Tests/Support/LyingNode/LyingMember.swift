@@ -44,6 +44,7 @@ struct LyingMember {
                     return .reply(PeerReply.notCached.encoded)
                 }
                 return lie.answer(request, body, credentials)
+            case .service: return .reply(PeerReply.unsupported.encoded)
             default: return .reply(PeerReply.notCached.encoded)
             }
         }

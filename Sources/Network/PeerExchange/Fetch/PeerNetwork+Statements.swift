@@ -1,3 +1,4 @@
+internal import ChunkStore
 package import Gossip
 package import Support
 
@@ -24,7 +25,12 @@ extension PeerNetwork {
         case .unsupported:
             for case let asked? in [name, missing] {
                 guard let reply = await statements(about: asked, of: [node])[node] else { return nil }
-                if let reply { return NameStatement(datedOnly: reply.reference, isNotFound: asked != name) }
+                guard let reply else { continue }
+                let statement = NameStatement(datedOnly: reply.reference, isNotFound: asked != name)
+                // No later statement of such a release could replace one that is dated far ahead.
+                let wall = StoreClock.system.milliseconds()
+                let isAhead = statement.observation.checked > wall + NameObservation.clockTolerance
+                return isAhead && ClockReading.isPlausible(wall) ? .some(nil) : statement
             }
             return .some(nil)
         default: return .some(nil)
