@@ -176,7 +176,7 @@ import Upstream
             let refused = await site.nodes[2].ask("/v2/quay.io/team/app/manifests/1")
             #expect(refused.status == 503)
             let words = String(decoding: refused.body, as: UTF8.self)
-            #expect(words.contains("edgenode cluster grant"), "\(words)")
+            #expect(words.contains("edgenode cluster trust"), "\(words)")
         }
     }
 
