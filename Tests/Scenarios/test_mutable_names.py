@@ -176,6 +176,20 @@ class Modules(NameScenario):
 
 
 class Faults(NameScenario):
+    def test_all_nodes_offer_a_version_that_one_has_fetched_without_listing_it(self):
+        zips = {version: module_zip("example.test/lib", version) for version in ("v1.0.0", "v1.1.0")}
+        database = self.serve(ChecksumDatabase(list(zips.values())))
+        one, two = self.zone(2, more=database.table)
+        self.proxy.hook = lambda request: (200, {}, zips["v1.1.0"]) if request.path.endswith("/v1.1.0.zip") else None
+        for node in one, two:
+            for file in "@v/list", "@v/v1.0.0.zip":
+                self.expect(node.ask("GET", f"/example.test/lib/{file}"), 200)
+        self.expect(two.ask("GET", "/example.test/lib/@v/v1.1.0.zip"), 200)
+        self.proxy.close()
+        self.cut()
+        for node in two, one:
+            wait_until(lambda node=node: node.ask("GET", "/example.test/lib/@v/list").body == b"v1.0.0\nv1.1.0\n", "both versions", 30)
+
     def test_a_silent_upstream_and_a_hung_neighbor(self):
         one, two, three = self.zone()
         self.release(OLD, one, three)

@@ -9,6 +9,13 @@ import Support
 struct ModuleNames: StatedNameSharing {
     let prefix = "go/"
 
+    private static let cachedEnd = "cached"
+
+    /// The name by which a node asks a peer for the versions whose zips it has. Nothing is stored under it.
+    static func cachedVersions(of module: ModulePath) -> ReferenceName? {
+        try? ReferenceName(GoResource.prefix(of: module) + cachedEnd)
+    }
+
     /// The files of a version are immutable; queries, lists and `@latest` are mutable.
     func kind(of name: ReferenceName) -> SharedName {
         let text = name.text
@@ -48,8 +55,9 @@ struct ModuleNames: StatedNameSharing {
 
     /// Synthesizes a version list from the cached zips that match a checksum database or a pin.
     func synthesizer(of name: ReferenceName) -> Synthesis? {
-        let end = "list"
-        guard name.text.hasSuffix("@" + end) else { return nil }
+        guard let end = ["list", Self.cachedEnd].first(where: { name.text.hasSuffix("@" + $0) }) else {
+            return nil
+        }
         return { store, includesPrivate in
             let zips = try await store.references(prefix: String(name.text.dropLast(end.count))).filter {
                 $0.verified != .unverified && (includesPrivate || $0.access == .public)

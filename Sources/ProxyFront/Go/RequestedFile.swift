@@ -173,7 +173,7 @@ struct RequestedFile: NamedResource {
         return made
     }
 
-    /// Returns the versions that the upstream is known to have listed and whose zip is available from peers.
+    /// Returns the versions whose zip is available from peers, if the upstream or a trusted neighbor lists them.
     private func versions(atOthers cached: NamedContent?, without module: CachedModule) async
         -> [ModuleVersion]
     {
@@ -197,6 +197,12 @@ struct RequestedFile: NamedResource {
             let version = ModuleFileValidator.version(in: bytes)
         {
             named.insert(version)
+        }
+        if let name = ModuleNames.cachedVersions(of: resource.module) {
+            for file in await peers.contentsOfNeighbors(name, limit: Int(MemoryBudget.smallInputSize))
+            where admission.includes(file.metadata.access) {
+                named.formUnion(VersionList.versions(in: file.bytes))
+            }
         }
         var names: [ReferenceName: ModuleVersion] = [:]
         for version in named.subtracting(module.zips) {

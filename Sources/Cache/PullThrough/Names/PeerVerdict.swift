@@ -35,6 +35,22 @@ extension PeerStatement {
 }
 
 extension PeerClient {
+    /// Returns the distinct contents that trusted neighbors have or synthesize under a name.
+    package func contentsOfNeighbors(_ name: ReferenceName, limit: Int) async -> [PeerFile] {
+        var (files, seen) = ([PeerFile](), Set<Digest>())
+        for answer in await answers(about: name, orNotFound: nil, .quick) where answer.isNeighbor {
+            let digest = answer.statement.reference.digest
+            guard answer.remedy == nil, !seen.contains(digest),
+                let file = await whole(
+                    ContentRequest(.blob(digest), under: name), limit: limit, at: answer.peer),
+                Digest(digest.algorithm, of: file.bytes) == digest
+            else { continue }
+            seen.insert(digest)
+            files.append(file)
+        }
+        return files
+    }
+
     /// Resolves an immutable name that this node lacks and cannot verify, while its upstream is unreachable.
     package func resolveName(_ name: ReferenceName) async -> PeerNameResult {
         let answers = await answers(about: name, orNotFound: nil, .thorough).filter {

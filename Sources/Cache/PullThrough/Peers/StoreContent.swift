@@ -214,8 +214,8 @@ package final class StoreContent: LocalContent {
     private func answer(about name: ReferenceName, for peer: PeerIdentity, isNeighbor: Bool) async throws
         -> NameStatement?
     {
-        guard let sharing = names.stated(name), sharing.kind(of: name) != .own else { return nil }
-        var own = try await coordinator.ownAnswer(for: name)
+        guard let sharing = names.stated(name) else { return nil }
+        var own = sharing.kind(of: name) == .own ? nil : try await coordinator.ownAnswer(for: name)
         if let unstored = coordinator.unstored.find(where: { $0.name == name })?.reference,
             own.map({ $0.reference.checked < unstored.checked }) ?? true
         {
