@@ -70,11 +70,11 @@ struct RetrySchedule: Sendable {
         return (permanent, shortLived)
     }
 
-    /// A permanent member is due in every round for six hours, and a short-lived one for five minutes.
+    /// A permanent member is due in every round for three days, and a short-lived one for five minutes.
     private static func pause(
         afterAbsence absence: Duration, isPermanent: Bool, _ configuration: GossipConfiguration
     ) -> Duration {
-        let pause = isPermanent ? min(absence / 2160, .seconds(60)) : min(absence / 30, .seconds(1800))
+        let pause = isPermanent ? min(absence / 25_920, .seconds(60)) : min(absence / 30, .seconds(1800))
         return pause <= configuration.retryInterval ? .zero : pause
     }
 }

@@ -43,6 +43,8 @@ struct MembershipTests {
     @Test func retriesUnreachableMemberIndefinitelyAtBoundedRate() throws {
         var bench = try CoreBench(2)
         bench.run(for: .seconds(5))
+        // A short-lived member would be forgotten.
+        bench.skip(.seconds(13 * 3600))
         bench.silent = [1]
         bench.run(for: .seconds(60))
         #expect(bench.state(of: 1, seenBy: 0) == .dead)
