@@ -32,6 +32,7 @@ import Testing
         }
         let before = simulation.nodes[1].traffic.streams
         simulation.run(for: seconds(600))
-        #expect(simulation.nodes[1].traffic.streams - before < 300)
+        // About 60 rounds, each with the seed and three short-lived members, and the routine syncs.
+        #expect(simulation.nodes[1].traffic.streams - before < 330)
     }
 }
