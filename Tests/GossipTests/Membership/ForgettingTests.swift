@@ -56,7 +56,9 @@ struct ForgettingTests {
         for number in [1] + needed { #expect(bench.state(of: number, seenBy: 0) == .dead) }
         bench.forgetTraffic()
         bench.run(for: .seconds(3600))
-        #expect((90...200).contains(bench.exchangesTried[0] ?? 0), "two permanent members, each about once a minute")
+        #expect(
+            (90...200).contains(bench.exchangesTried[0] ?? 0),
+            "two permanent members, each about once a minute")
         bench.stopped.remove(1)
         bench.run(for: .seconds(20))
         #expect(bench.state(of: 1, seenBy: 0) == .alive)
