@@ -68,6 +68,7 @@ SCENARIOS = {
     "rollout-history and rollout-withdrawn": ["test_revisions.History.test_stored_formats_open"],
     "runners": ["test_release_runner.Runner.test_the_released_formats_open"],
     "saved-proxy": ["test_repeated_enrollment.Repetition.test_a_released_enrollment_has_its_proxy"],
+    "shared-logins": ["test_zone_private.Logins.test_the_first_format_with_rejections_opens"],
     "signed-directory": ["test_package_signing.Offline.test_the_stored_directory_is_published"],
     "signed-package": ["test_upgrade_rollout.Signatures.test_a_released_signature_covers_the_version_the_architecture_and_the_layer"],
     "site-authority": [
