@@ -187,6 +187,21 @@ class OtherNetworks(Switch):
             wait_until(lambda node=node: "but not at its advertised address" in node.log, "the stale address is reported", 60)
         self.assertEqual(peers(nodes[0])["n2"]["address"], "10.9.0.102:4891")
 
+    def test_listed_members_meet_on_their_second_interface_while_dns_hangs(self):
+        self.enterContext(socket_in(self.lan)).bind(("", 53))
+        nodes = [self.machine(f"n{number}", f"172.16.{number}.1") for number in (1, 2)]
+        members = "".join(f'[[cluster.member]]\nkey = "{node.command("key").stdout.strip()}"\naddress = "{node.name}.test:4891"\n' for node in nodes)
+        for node in nodes:
+            self.configure(node, f'secret_file = "{node.write("secret", "A" * 43)}"\n{members}')
+            resolver = node.write("resolv.conf", "nameserver 10.9.0.254\noptions timeout:30\n")
+            script = node.program.read_text().replace("exec ", f"mount --bind {resolver} /etc/resolv.conf; exec ")
+            node.program.write_text(script.replace("#!/bin/sh", "#!/usr/bin/env -S unshare --mount sh -e"))
+            self.lan.run(f"ip link add to-{node.name} type veth peer eth1 netns {node.host.pid}; ip link set to-{node.name} master lan up")
+            node.host.run(f"ip address add 10.9.0.{node.name[1]}/24 dev eth1; ip link set eth1 up")
+        self.start(nodes)
+        self.meet(nodes)
+        wait_until(lambda: [peers(nodes[0])["n2"]["address"], peers(nodes[1])["n1"]["address"]] == ["10.9.0.2:4891", "10.9.0.1:4891"], "both use the LAN", 60)
+
     @needs_latest
     def test_the_previous_release_drops_beacons_without_an_alarm(self):
         nodes = new, old, gone = [self.machine("new", "10.9.0.1"), self.machine("old", "10.9.0.2", LATEST), self.machine("gone", "10.9.0.3")]
@@ -203,6 +218,11 @@ class OtherNetworks(Switch):
         wait_until(lambda: drops()["malformed"] > before["malformed"] + 2, "beacons arrive", 60)
         self.assertEqual((drops()["strange"], drops()["forged"]), (before["strange"], before["forged"]))
         self.assertEqual(peers(new)["old"]["state"], "alive")
+        new.stop()
+        new.program.write_text(old.program.read_text().replace(old.host.path, new.host.path))
+        new.start()
+        self.assertEqual(set(peers(new)), {"old", "gone"}, "the previous release reads the state")
+        self.assertNotIn("corrupt", new.log)
 
 
 def restore(node, name):
