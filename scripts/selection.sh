@@ -15,7 +15,7 @@ build_selection() {
             scripts/swift-build.sh debug --product edgenode
             sources+=(--scenarios .build/debug/edgenode)
             ;;
-        PREVIOUS | OLDER) ;;
+        LATEST | PREVIOUS | OLDER) ;;
         *) targets+=("$need") ;;
         esac
     done

@@ -94,6 +94,7 @@ jobs:
       - name: Build the earlier releases
         run: |
           scripts/setup.sh
+          scripts/build-commit.sh 508b56a8
           scripts/build-commit.sh 243caf47
           scripts/build-commit.sh 862ec42a
       - run: make soak minutes=200

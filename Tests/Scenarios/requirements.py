@@ -10,7 +10,7 @@ IS_SOAK = os.environ.get("EDGENODE_SOAK") == "1"
 LATEST, PREVIOUS, OLDER, LEGACY = (os.environ.get(f"EDGENODE_{name}") for name in ("LATEST", "PREVIOUS", "OLDER", "LEGACY"))
 
 needs_root = unittest.skipUnless(os.geteuid() == 0, "namespaces need root")
-needs_latest = unittest.skipUnless(LATEST, "needs a build of commit ce9610b2 in EDGENODE_LATEST; make soak")
+needs_latest = unittest.skipUnless(LATEST, "needs a build of commit 508b56a8 in EDGENODE_LATEST; make soak")
 needs_previous = unittest.skipUnless(PREVIOUS, "needs a build of commit 243caf47 in EDGENODE_PREVIOUS; make soak")
 needs_older = unittest.skipUnless(OLDER, "needs a build of commit 862ec42a in EDGENODE_OLDER; make soak")
 needs_legacy = unittest.skipUnless(LEGACY, "needs a build of commit f94722c8 in EDGENODE_LEGACY")

@@ -18,7 +18,7 @@ from .processes import Failed, Program, free_port, run
 from .results import OURS, Result
 from .rounds import ROUNDS, alternate
 
-BASELINE_COMMIT = "ce9610b2"
+BASELINE_COMMIT = "508b56a8"
 BASELINE, ONE_COPY = "0.5.0", "copies = 1"
 OCI = "application/vnd.oci.image"
 LAYERS = 4
