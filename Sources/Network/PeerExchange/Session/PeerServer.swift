@@ -82,7 +82,11 @@ package final class PeerServer: Sendable {
     /// Closes all connections; nodes that are still members reconnect.
     package func dropAll() { sessions.dropAll() }
 
-    package func stop() async { try? await channel.close() }
+    package func stop() async {
+        try? await channel.close()
+        // After a restart within the process, an open session would still answer from the closed store.
+        sessions.dropAll()
+    }
 
     /// Tracks connections by node, so that a node removed from the cluster loses its existing connections.
     private final class Sessions: Sendable {
