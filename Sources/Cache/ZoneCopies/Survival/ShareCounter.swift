@@ -37,10 +37,10 @@ struct ShareCounter {
     private init(_ view: ZoneView, heldBlobs: @escaping SurvivalSurvey.HeldBlobs) {
         (self.view, self.heldBlobs) = (view, heldBlobs)
         let (gossip, local) = (view.network.gossip, view.neighbors.filter { $0.locality == .local })
-        let zoneSize = gossip.members.count { $0.zone == gossip.credentials.zone }
+        let neighborCount = gossip.soleNeighbor == nil ? 2 : 1
         func member(_ roles: Roles, isEarlierRelease: Bool, room: CopyRoom?) -> SurvivalRule.Member {
             SurvivalRule.Member(
-                isTrusted: StatementTrust.trusts(roles, isNeighbor: true, neighborCount: zoneSize),
+                isTrusted: StatementTrust.trusts(roles, isNeighbor: true, neighborCount: neighborCount),
                 mayHavePrivate: roles.contains(.private), isEarlierRelease: isEarlierRelease, room: room)
         }
         rule = SurvivalRule(
