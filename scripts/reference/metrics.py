@@ -43,6 +43,8 @@ These metrics appear on a node that hosts images or modules. A count that is unk
     ("Cluster", "cluster|peer|gossip", """\
 Except for `edgenode_cluster_alone`, these metrics appear only in a cluster. The label `peer` is the peer's public key. At most
 64 peers have series."""),
+    ("Copies in a zone", "copies|copy|survival", """\
+[Check what survives an outage](../monitoring.md#check-what-survives-an-outage) explains the survival figure."""),
 ]
 
 # String literals that look like the names of metrics, but name cookies.
