@@ -183,6 +183,10 @@ struct NameResolver: Sendable {
             }
             return .notFound(refusal, isStored: isStored)
         }
+        // A module with another visibility comes from another upstream.
+        if name.text.hasPrefix("go/"), let own, !own.isNotFound, own.reference.access != stated.access {
+            return nil
+        }
         guard var content = await subject.content(of: stated, file) else { return nil }
         content.reference = described(content.reference)
         let isStored = await replace(own) { [content] in
