@@ -129,10 +129,10 @@ final class ManifestEndpoint: Sendable {
                     on: .image(repository, tag: tag, digest: content.reference.digest))
             }
             return (content, stale)
-        case .failed(let failure, _):
+        case .failed(let failure, let isKept):
             // This node or a peer has the manifest. Clients send their credentials only after a challenge.
             let isWithheld = cached != nil && open == nil || requested.withheld.current != nil
-            if isWithheld, !failure.isVerdict { throw admitted.privacyError }
+            if isWithheld, isKept || !failure.isVerdict { throw admitted.privacyError }
             throw admitted.error(failure)
         }
     }

@@ -356,7 +356,8 @@ package final class NamePuller: Sendable {
                 misses.remember(refusal, of: resource.name, as: requester, duration: duration)
                 // A client's own credentials may grant less access than those of others.
                 let isClients = if case .client = requester { true } else { false }
-                if resource.keepsRefusals, !isClients {
+                let mayBeHidden = requester != .node && cached?.reference.access == .private
+                if resource.keepsRefusals, !isClients, !mayBeHidden {
                     _ = await record(.notFound, of: resource, since: start) { record in
                         await refusals.keep(
                             refusal, of: resource.name, isPrivate: resource.isPrivate, record: record)
