@@ -19,7 +19,12 @@ struct PeerVerdict: Sendable {
             let verdict = StatementRules.verdict(
                 answers.map { $0.forRules(at: now) }, over: own?.observation(at: now), wall: now.wall)
         else { return nil }
-        supporters = verdict.supporters.map { answers[$0] }
+        let first = answers[verdict.supporters[0]]
+        // An `AnswerID` is only the beginning of a digest.
+        supporters = verdict.supporters.map { answers[$0] }.filter {
+            first.statement.isNotFound || $0.statement.reference.digest == first.statement.reference.digest
+        }
+        guard first.remedy == nil || supporters.count >= 2 else { return nil }
         record = NameRecord(verdict.observation, at: now)
         var reference = supporters[0].statement.reference
         if supporters.contains(where: { $0.statement.reference.access == .private }) {
