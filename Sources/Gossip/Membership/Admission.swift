@@ -30,7 +30,10 @@ extension ClusterView {
         guard record.node != own.id else { return false }
         let tag = own.credentials.secret.tag(of: record.node)
         let known = position(of: tag)
-        if known == nil, !isMet, former.hasForgotten(tag, at: record.incarnation) {
+        // A renewed certificate may withdraw a role.
+        if known == nil, !isMet, shown.certificate?.isRenewal != true,
+            former.hasForgotten(tag, at: record.incarnation)
+        {
             former.noteOffer(of: tag, now: now)
             return false
         }

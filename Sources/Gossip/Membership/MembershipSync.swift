@@ -287,7 +287,10 @@ struct MembershipSync: Sendable {
                 recall(certifiedRecord, &cluster)
             } else {
                 let spreads = reply.entries.count <= Self.newsLimit
-                hasNews = cluster.learn(certifiedRecord, spreads: spreads, history: history) || hasNews
+                // Release 0.5.0 sends no histories, so its members may be of any age.
+                var known = history ?? MemberHistory(now: cluster.now)
+                if history == nil { known.isIncomplete = true }
+                hasNews = cluster.learn(certifiedRecord, spreads: spreads, history: known) || hasNews
             }
         }
         // A node that was behind syncs again soon.
