@@ -151,9 +151,10 @@ extension ZoneEviction: EvictionAdvisor {
                 done.fulfil(())
             }
             try? await done.value(within: Self.handoverTimeout)
-            if await !duplicates.search(urgent) || done.current == nil {
-                state.withLock { $0.pausedUntil = .now + Self.handoverPause }
-            }
+            let isTaken = await duplicates.search(urgent)
+            // The neighbors have responded and taken nothing, so their room is of no use.
+            if !isTaken, done.current != nil { return false }
+            if done.current == nil { state.withLock { $0.pausedUntil = .now + Self.handoverPause } }
             try await duplicates.evict(upTo: .primary)
         }
         let next = try await nextOnlyCopies(duplicates, downTo: duplicates.round.target)
@@ -172,9 +173,12 @@ extension ZoneEviction: EvictionAdvisor {
     {
         let (excess, largest) = (try await duplicates.round.used() - usage, largestRoom)
         guard excess > 0, largest > 0 else { return [] }
+        let takesPrivate = view.neighbors.contains {
+            queries.counts($0) && $0.room != nil && $0.member.roles.contains(.private)
+        }
         return try await duplicates.round.nominate(bytes: excess, limit: EvictionRequest.blobLimit) {
             duplicates.standing(of: $0) == .only && duplicates.size(of: $0) <= largest
-        }.blobs.filter { !keys.shared($0.references).isEmpty }
+        }.blobs.filter { keys.shared($0.references).contains { $0.access == .public || takesPrivate } }
     }
 }
 
