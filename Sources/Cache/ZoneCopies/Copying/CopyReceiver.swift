@@ -195,7 +195,11 @@ final class CopyReceiver: Sendable {
             outcome = .arriving
         } else {
             // A new value of a name replaces the old one even in a full store.
-            let isStored = try await store.holding(offered.digest) != nil
+            var isStored = try await store.holding(offered.digest) != nil
+            // A private blob is sent again, and needs its space meanwhile.
+            if isStored, kind == .content, offered.size > PeerExchange.pieceLength {
+                isStored = try await store.access(of: offered.digest) == .public
+            }
             let isFree =
                 isStored || cached != nil && kind != .content && offered.size <= PeerExchange.pieceLength
             return Wanted(index: index, kind: kind, isNewName: cached == nil, cost: isFree ? 0 : offered.size)
