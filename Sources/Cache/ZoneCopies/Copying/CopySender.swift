@@ -186,8 +186,12 @@ struct CopySender: Sendable {
     ) async throws -> Remainder {
         var remainder = Remainder()
         guard !shortfall.isEmpty else { return remainder }
-        var placements = reason == .urgent ? shortfall : try await wanted(shortfall, isDeferred, &remainder)
+        var placements = shortfall
         await addTargets(to: &placements, for: reason, &remainder)
+        placements.removeAll { $0.targets.isEmpty && $0.outdated.isEmpty }
+        if reason != .urgent, !placements.isEmpty {
+            placements = try await wanted(placements, isDeferred, &remainder)
+        }
         while !Task.isCancelled {
             var round: [Neighbor: [Int]] = [:]
             for index in placements.indices {

@@ -189,7 +189,9 @@ package final class ZoneCopier: Sendable {
                 }
             }
             // A tag may wait for layers that take hours to arrive.
-            let highest = context.isDownloading ? Self.attemptLimit - 1 : Self.attemptLimit
+            let mayWait =
+                context.isDownloading && !context.receivers.isEmpty && unplaced.count < Self.nameLimit
+            let highest = mayWait ? Self.attemptLimit - 1 : Self.attemptLimit
             let attempts = Dictionary(unplaced.map { ($0, min((names[$0] ?? 0) + 1, highest)) }) { first, _ in
                 first
             }

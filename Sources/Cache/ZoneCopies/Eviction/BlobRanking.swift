@@ -54,29 +54,43 @@ final class BlobRanking: Sendable {
 
     func forget(_ keys: [Int64]) { state.withLock { for key in keys { $0.census.remove(key) } } }
 
-    /// Returns a census that is as recent as its cost allows.
+    /// Returns a census that is as recent as its cost allows. A write may be waiting, so the previous census
+    /// stands in for one that takes longer than a second.
     func census() async throws -> Census {
-        try await counting.locked {
-            let start = ContinuousClock.now
-            if let taken = state.withLock({ $0.taken }), taken.cost > Self.cheap,
-                start - taken.at < taken.cost * 10
-            {
-                return state.withLock { $0.census }
+        @Sendable func count() async throws -> Census {
+            try await counting.locked {
+                let start = ContinuousClock.now
+                if let taken = state.withLock({ $0.taken }), taken.cost > Self.cheap,
+                    start - taken.at < taken.cost * 10
+                {
+                    return state.withLock { $0.census }
+                }
+                state.withLock { $0.hasChanged = false }
+                var census = Census()
+                try await view.store.forEachEvictable { page in
+                    for ranked in await rank(page) { census.add(ranked) }
+                }
+                state.withLock { [census] in ($0.census, $0.taken) = (census, (.now, .now - start)) }
+                return census
             }
-            state.withLock { $0.hasChanged = false }
-            var census = Census()
-            try await view.store.forEachEvictable { page in
-                for ranked in await rank(page) { census.add(ranked) }
-            }
-            state.withLock { [census] in ($0.census, $0.taken) = (census, (.now, .now - start)) }
-            return census
         }
+        guard state.withLock({ $0.taken != nil }) else { return try await count() }
+        let done = OneShot<Void>()
+        if counting.waiterCount == 0 {
+            Task {
+                _ = try? await count()
+                done.fulfil(())
+            }
+        }
+        try? await done.value(within: .seconds(1))
+        return state.withLock { $0.census }
     }
 
     /// Returns the bytes of each standing. It does not wait for the census of a large store.
     func bytes() async -> [CopyStanding: Int64] {
         let (taken, hasChanged) = state.withLock { ($0.taken, $0.hasChanged) }
-        if hasChanged || taken.map({ .now - $0.at > Self.lifetime }) ?? true {
+        let isResting = taken.map { .now - $0.at < $0.cost * 10 } ?? false
+        if !isResting, hasChanged || taken.map({ .now - $0.at > Self.lifetime }) ?? true {
             let done = OneShot<Void>()
             if counting.waiterCount == 0 {
                 Task {
