@@ -33,6 +33,8 @@ extension PeerNetwork {
     package func call(
         _ service: PeerService, _ request: [UInt8], at node: NodeID, within timeout: CallTimeout
     ) async -> PeerReply? {
-        try? await caller.call(.service(service, request), of: node, within: timeout)
+        // These requests name private content, and the member may have been revoked.
+        guard revocations?.isRecent != false || ![.copies, .eviction].contains(service) else { return nil }
+        return try? await caller.call(.service(service, request), of: node, within: timeout)
     }
 }
