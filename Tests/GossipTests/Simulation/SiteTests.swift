@@ -57,17 +57,19 @@ import Testing
 
     private func news(_ simulation: Simulation) throws {
         let (before, others) = (simulation.lines, simulation.settings.count - 1)
-        var slowest = 0.0
+        var spans: [Double] = []
         for number in 0..<5 {
             let (object, holder) = (Simulation.object(100 + number), number * 7)
             simulation.hold([object], at: holder)
             let span = simulation.run(atMost: seconds(20)) { $0.knowing(object, of: holder) == others }
-            slowest = max(slowest, Double(try #require(span)) / 1e9)
+            spans.append(Double(try #require(span)) / 1e9)
             simulation.run(for: seconds(5))
         }
         let mean = bytes(simulation, since: before).reduce(0, +) / Self.sites / 5
-        print("news: known everywhere after \(slowest) s at most, for \(mean) bytes over a line")
-        #expect(slowest < 6 && mean < 4_500)
+        spans.sort()
+        print("news: known everywhere after \(spans) s, for \(mean) bytes over a line")
+        // About one rumor in ten misses a node, which then learns of the change from a probe.
+        #expect(spans[2] < 3 && spans[4] < 12 && mean < 4_500)
     }
 
     private func deaths(_ simulation: Simulation) throws {
