@@ -6,7 +6,7 @@
 import json
 import os
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -95,6 +95,11 @@ listen = "127.0.0.1:{free_port()}"
                 counts, changed = latest, time.monotonic()
         return changed - start
 
+    def wait_until_calm(self) -> None:
+        """Waits for each node separately, because the gossip of several idle nodes adds up to more than the limit."""
+        for node in self.nodes:
+            cpu.wait_until_calm([node])
+
     def pull(self, registry: str, image: Image) -> float:
         start = time.perf_counter()
         client.get(self.ports[0], f"/v2/{registry}/app/manifests/{image.tag}", headers={"Accept": f"{OCI}.manifest.v1+json"})
@@ -117,19 +122,17 @@ def measure_pulls(bench: Any, zones: Mapping[str, Zone], content: Content, upstr
         "bytes": result.table("Layer bytes from the upstream", "bytes"),
         "requests": result.table("Requests at the upstream", "requests"),
     }
-    programs: Sequence[Program] = [node for zone in zones.values() for node in zone.nodes]
     for registry, link in LINKS.items():
         bench.say(f"cold pulls, {link}")
 
         def one(name: str, _: int, registry: str = registry) -> dict[str, float]:
             zone, image = zones[name], Image.publish(content, size)
-            cpu.wait_until_calm(programs)
             before = zone.objects()
             client.counted(upstream_port)
             found = {"pull": zone.pull(registry, image)}
             if name == OURS:
                 found["copy"] = zone.wait_for_copies(before)
-            cpu.wait_until_calm(programs)
+            zone.wait_until_calm()
             counted = client.counted(upstream_port)
             for digest in image.blobs:
                 content.drop(digest)
@@ -149,7 +152,7 @@ def measure_hits(bench: Any, zones: Mapping[str, Zone], content: Content, result
         for zone in zones.values():
             for path in paths:
                 client.get(zone.ports[0], path)
-        cpu.wait_until_calm([node for zone in zones.values() for node in zone.nodes])
+            zone.wait_until_calm()
 
         def one(name: str, _: int, listed: str = listed) -> dict[str, float]:
             with cpu.apart(zones[name].nodes):
