@@ -100,6 +100,7 @@ class PodCluster(SiteScenario):
         self.assertNotIn("another cluster", "".join(node.log for node in nodes))
         self.assertEqual(report(nodes[0])["roles"], ["private", "resolver"])
         self.assertEqual(trust(nodes[0]), ["trusted"] * 3)
+        wait_for(lambda: json.loads(nodes[0].command("status", "--json").stdout)["node"]["survival"]["nodes"] == 3, "the pods are one site")
         self.assertEqual((problems(nodes[0]), cluster_findings(nodes[0])), ("", []))
         self.assertEqual({file.stat().st_mode & 0o077 for file in files(nodes[0]).iterdir()}, {0})
         self.set_keys(None)

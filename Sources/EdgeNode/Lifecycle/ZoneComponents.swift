@@ -38,11 +38,11 @@ struct ZoneComponents: Sendable {
             historyFile: cluster.files.path + "/uptime.json", isOneSite: isOneSite, logger: logger)
         eviction = ZoneEviction(coordinator: persistent.coordinator, view: view)
         view.setRoomSource { [weak eviction] in await eviction?.room() }
-        cluster.report(on: view)
         let host = CopyHost(
             intake: intake,
             served: { [front = persistent.metrics.front] in (front.hits.total, front.bytes.total) },
             heldBlobs: { try await Self.heldBlobs(pins) })
+        cluster.report(from: SurvivalSurvey(view: view, heldBlobs: host.heldBlobs))
         copier = ZoneCopier(
             coordinator: persistent.coordinator, network: cluster.network, view: view, eviction: eviction,
             host: host, logger: logger)

@@ -17,6 +17,8 @@ extension WireCheck {
             from: talk.endpoint, secret: WireBench.shared.credentials.secret,
             random: (0..<Beacon.randomByteCount).map { _ in numbers.byte() })
         try talk.give(.datagram(sealed, from: talk.endpoint))
+        let batch = [ExchangeKind.datagrams.rawValue] + bytes.dropFirst()
+        try talk.give(.exchangeRequest(batch, from: WireBench.shared.other.id, token: 0))
         var rest = bytes[...]
         while let count = rest.popFirst() {
             let part = Array(rest.prefix(Int(count) * 8))
