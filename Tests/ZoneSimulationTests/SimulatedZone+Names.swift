@@ -101,6 +101,10 @@ extension SimulatedZone {
             try checkCopies(of: image, holders: holders)
             // Only the loss of a holder can matter, and the nodes without an answer all behave alike.
             let informed = nodes.filter { $0.answers[tag] != nil }
+            let knowing = informed.count { $0.answers[tag]?.image == image }
+            if knowing == 1, isOrderUnknown(of: tag, among: nodes) { unordered.insert(image) }
+            // Such a tag is lost together with its node.
+            if knowing == 0, unordered.contains(image) { continue }
             for lost in informed.shuffled(using: &random).prefix(3) {
                 let survivors = nodes.filter { $0 !== lost }
                 for node in survivors.shuffled(using: &random).prefix(4) {

@@ -58,6 +58,8 @@ final class SimulatedZone {
     var pulled: [Int: UInt64] = [:]
     /// The images that the zone had no room to keep.
     var givenUp: Set<UInt64> = []
+    /// The images whose tag has stayed on one node, because no other could tell that it is newer.
+    var unordered: Set<UInt64> = []
 
     private var rolledBack: Set<Int> = []
     private var upstream: [Int: (image: UInt64, previous: UInt64?)] = [:]
