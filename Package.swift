@@ -85,10 +85,12 @@ let network: [Target] = [
             "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
         ]),
     library("ObjectStorage", ["Support", "Upstream", "CCipher", "NIOCore", "NIOPosix"], compact),
+    library("FetchPlanning", ["Gossip"], optimized),
     library(
         "PeerExchange",
         [
-            "Support", "Bandwidth", "Gossip", "ChunkStore", "CCipher", "CSodium", "Logging", "NIOCore",
+            "Support", "Bandwidth", "Gossip", "FetchPlanning", "ChunkStore", "CCipher", "CSodium", "Logging",
+            "NIOCore",
             "NIOPosix",
         ]),
 ]
@@ -97,7 +99,8 @@ let cache: [Target] = [
     library(
         "PullThrough",
         [
-            "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
+            "Support", "FetchPlanning", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
+            "PeerExchange",
             "DequeModule", "Logging", "NIOCore", "NIOPosix",
         ]),
     library("Routing", ["Support", "ObjectStorage", "HTTPFront", "Upstream", "OCI", "GoModule", "Access"]),
@@ -385,7 +388,7 @@ let topLevel: [Target] = [
     program(
         "EdgeNode",
         [
-            "FleetUpgrade",
+            "FleetUpgrade", "PeerExchange",
             "HeadOfficeChart",
             "HeadOfficeSetup",
             "SiteClients",
@@ -469,7 +472,8 @@ let testSuites: [Target] = [
     tests(
         "PeerExchangeTests",
         [
-            "Support", "Bandwidth", "Gossip", "ChunkStore", "PeerExchange", "ServerTesting", "Logging",
+            "Support", "FetchPlanning", "Bandwidth", "Gossip", "ChunkStore", "PeerExchange", "ServerTesting",
+            "Logging",
             "NIOCore", "NIOPosix",
         ]),
     tests(

@@ -21,6 +21,7 @@ import NodeConfig
 import NodeEnvironment
 import NodeHealth
 import NodeLogging
+import PeerExchange
 import Prefetch
 import ProxyFront
 import PullThrough
@@ -112,9 +113,11 @@ final class NodeComponents: Sendable {
             peers: peers, metrics: metrics.deltas, logger: output.logger("deltas"), bandwidth: bandwidth)
         let bucketCache =
             configuration.bucket.cacheFor > .zero ? bucket.map { BucketCache($0.store, store: store) } : nil
+        let meter = cluster?.network.meter ?? SourceMeter(bandwidth: bandwidth)
+        meter.configure(isMetered: configuration.bandwidth.isMetered)
         let coordinator = FetchCoordinator(
             store: store, metrics: metrics.content, audit: audit, peers: peers, deltas: deltas,
-            secondTier: bucketCache,
+            secondTier: bucketCache, meter: meter,
             logger: output.logger("delivery"))
         let hosting: HostingService
         do {
@@ -336,6 +339,7 @@ final class NodeComponents: Sendable {
         zone.withLock { $0 }?.configure(configuration)
         persistent.bandwidth.setSchedule(configuration.bandwidth.rates)
         persistent.deltas.configure(configuration.deltaSettings)
+        persistent.coordinator.meter.configure(isMetered: configuration.bandwidth.isMetered)
         previous.retire(last.clients)
         await health.configure(configuration)
     }

@@ -21,6 +21,16 @@ extension GossipCore {
         cluster.holders(of: id, now: now).map { cluster[$0].node }
     }
 
+    /// Returns the standing of the members that have an object, nearest first.
+    package func standings(ofHolders id: InventoryID, now: GossipTime) -> [PeerStanding] {
+        cluster.holders(of: id, now: now).map { cluster.standing(of: $0, now: now) }
+    }
+
+    /// Returns the standing of those of the nodes that are members.
+    package func standings(of nodes: [NodeID], now: GossipTime) -> [PeerStanding] {
+        nodes.compactMap { cluster.position(of: $0) }.map { cluster.standing(of: $0, now: now) }
+    }
+
     /// Returns the reachable members in order of preference.
     public func nearest(now: GossipTime) -> [NodeID] { cluster.nearest(now: now).map { cluster[$0].node } }
 

@@ -27,8 +27,8 @@ public protocol ExchangeTransport: Sendable {
 /// A measurement or failure that the data path reports about a peer.
 public enum PeerObservation: Hashable, Sendable {
     case roundTrip(Duration)
-    /// Bytes per second.
-    case throughput(Double)
+    /// The peer has delivered a piece.
+    case delivered
     /// The peer did not respond or aborted a transfer. Other peers are preferred for a while.
     case failed
     /// The peer sent invalid data.
@@ -186,8 +186,6 @@ public struct MemberView: Hashable, Sendable {
     public let protocols: ClosedRange<UInt8>
     public let expires: Date?
     public let roundTrip: Duration?
-    /// Bytes per second, as measured by transfers.
-    public let throughput: Double?
     /// The number of objects in the member's inventory.
     public let inventoryCount: Int
     /// The sequence number of the last inventory change known to this node.

@@ -112,7 +112,7 @@ extension MemberView {
             software: member.certifiedRecord.record.software,
             protocols: member.certifiedRecord.record.protocols,
             expires: member.admission.expires, roundTrip: member.proximity.roundTrip,
-            throughput: member.proximity.throughput, inventoryCount: member.inventory.log.ids.count,
+            inventoryCount: member.inventory.log.ids.count,
             inventorySequence: member.inventory.log.sequence,
             silence: member.lastUDPDatagram.map { now - $0 },
             isTunneled: member.isReached && member.tunnel.isOpen, keyPlaces: member.keyUse.locations(now: now)

@@ -182,6 +182,16 @@ public final class GossipService: Sendable {
         await onLoop { running in ids.map { running.core.holders(of: $0, now: Self.now) } }
     }
 
+    /// Returns the standing of the members that have an object, nearest first.
+    package func standings(ofHolders id: InventoryID) async -> [PeerStanding] {
+        await onLoop { $0.core.standings(ofHolders: id, now: Self.now) }
+    }
+
+    /// Returns the standing of those of the nodes that are members.
+    package func standings(of nodes: [NodeID]) async -> [PeerStanding] {
+        await onLoop { $0.core.standings(of: nodes, now: Self.now) }
+    }
+
     /// Returns the reachable members in order of preference.
     public func nearest() async -> [NodeID] { await onLoop { $0.core.nearest(now: Self.now) } }
 

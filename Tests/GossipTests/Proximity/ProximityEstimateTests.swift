@@ -15,14 +15,6 @@ import Testing
         #expect(proximity.roundTrip.map { abs($0 / .milliseconds(1) - 5) < 0.01 } == true)
     }
 
-    @Test func smoothsThroughputByOneQuarter() {
-        var proximity = ProximityEstimate()
-        proximity.sample(throughput: 1000)
-        #expect(proximity.throughput == 1000)
-        proximity.sample(throughput: 5000)
-        #expect(proximity.throughput == 2000)
-    }
-
     @Test func consecutiveFailuresDoubleBackoffUpToOneMinute() {
         var proximity = ProximityEstimate()
         var now = 0
@@ -37,7 +29,7 @@ import Testing
         proximity.sample(.milliseconds(1))
         proximity.failed(now: at(now))
         #expect(proximity.demotedUntil == at(now + 60_000))
-        proximity.sample(throughput: 1)
+        proximity.note(.delivered, now: at(now))
         proximity.failed(now: at(now + 60_000))
         #expect(proximity.demotedUntil == at(now + 62_000))
     }
@@ -46,25 +38,8 @@ import Testing
         var proximity = ProximityEstimate()
         proximity.failed(now: at(0), isBadData: true)
         proximity.failed(now: at(1000))
-        proximity.sample(throughput: 1e9)
+        proximity.note(.delivered, now: at(1000))
         proximity.failed(now: at(2000))
         #expect(proximity.isDemoted(now: at(599_999)) && !proximity.isDemoted(now: at(600_000)))
-    }
-
-    @Test func nearerOrFasterPeerHasLowerCost() {
-        func proximity(_ roundTrip: Duration?, _ throughput: Double?) -> ProximityEstimate {
-            var proximity = ProximityEstimate()
-            if let roundTrip { proximity.sample(roundTrip) }
-            if let throughput { proximity.sample(throughput: throughput) }
-            return proximity
-        }
-        let order = [
-            proximity(.microseconds(200), 1e9), proximity(.milliseconds(1), 1e8), proximity(nil, nil),
-            proximity(.milliseconds(20), 1e8), proximity(.milliseconds(1), 1e7),
-            proximity(.milliseconds(300), 1e7),
-            proximity(.milliseconds(1), 1000), proximity(.milliseconds(1), 0),
-        ]
-        for (near, far) in zip(order, order.dropFirst()) { #expect(near.cost < far.cost) }
-        #expect(order.allSatisfy { $0.cost.isFinite })
     }
 }

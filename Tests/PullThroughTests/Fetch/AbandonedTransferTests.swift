@@ -16,8 +16,7 @@ import Testing
         let body: Slow
 
         func whole(_ ask: ContentRequest, limit: Int, waits: Bool) async -> PeerFile? { nil }
-        func choose(_ ask: ContentRequest, having: [Range<Int64>], localZoneFailed: Bool) async -> PeerChoice
-        {
+        func choose(_ ask: ContentRequest, _ search: SourceSearch) async -> PeerChoice {
             .peers(body, lease: nil)
         }
         func sentBadData(_ peer: PeerName, what: String) async {}

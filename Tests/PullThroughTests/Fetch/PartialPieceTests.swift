@@ -20,8 +20,7 @@ import Upstream
         let begunPieces: PartialPieceStore?
 
         func whole(_ ask: ContentRequest, limit: Int, waits: Bool) async -> PeerFile? { nil }
-        func choose(_ ask: ContentRequest, having: [Range<Int64>], localZoneFailed: Bool) async -> PeerChoice
-        {
+        func choose(_ ask: ContentRequest, _ search: SourceSearch) async -> PeerChoice {
             .upstream(lease: nil)
         }
         func sentBadData(_ peer: PeerName, what: String) async {}

@@ -27,8 +27,7 @@ import Upstream
         var blamed: [PeerName] { named.withLock { $0 } }
 
         func whole(_ ask: ContentRequest, limit: Int, waits: Bool) async -> PeerFile? { nil }
-        func choose(_ ask: ContentRequest, having: [Range<Int64>], localZoneFailed: Bool) async -> PeerChoice
-        {
+        func choose(_ ask: ContentRequest, _ search: SourceSearch) async -> PeerChoice {
             offer.map { .peers(Nothing(peer: $0), lease: Lease()) } ?? .upstream(lease: nil)
         }
         func sentBadData(_ peer: PeerName, what: String) async { named.withLock { $0.append(peer) } }

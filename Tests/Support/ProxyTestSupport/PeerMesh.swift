@@ -152,7 +152,7 @@ private struct Reach: PeerClient {
         return nil
     }
 
-    func choose(_ ask: ContentRequest, having: [Range<Int64>], localZoneFailed: Bool) async -> PeerChoice {
+    func choose(_ ask: ContentRequest, _ search: SourceSearch) async -> PeerChoice {
         for (other, content) in mesh.others(than: node) {
             if case .cached(let body) = await content.find(ask, for: mesh.identity(of: node)) {
                 mesh.gave(other)

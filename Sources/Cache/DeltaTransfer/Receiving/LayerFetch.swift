@@ -59,6 +59,7 @@ actor LayerFetch: LayerTransfer {
     }
 
     nonisolated var isRebuilding: Bool { plan.value.isRebuilding }
+    nonisolated var savesBytes: Bool { isRebuilding && !isDoubtful }
     nonisolated var isDoubtful: Bool { plan.value.isDoubtful }
     private var clock: any MonotonicClock { context.clock }
 

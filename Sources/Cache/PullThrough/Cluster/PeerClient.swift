@@ -1,4 +1,5 @@
 import ChunkStore
+import FetchPlanning
 import Gossip
 import PeerExchange
 import Support
@@ -15,11 +16,7 @@ package protocol PeerClient: Sendable {
     func whole(_ ask: ContentRequest, limit: Int, waits: Bool) async -> PeerFile?
 
     /// Chooses the best source for a body. Called before any upstream request.
-    /// - Parameters:
-    ///   - present: the ranges of the body that this node already has.
-    ///   - localZoneFailed: whether the peers in this zone that have the body delivered nothing.
-    func choose(_ ask: ContentRequest, having present: [Range<Int64>], localZoneFailed: Bool) async
-        -> PeerChoice
+    func choose(_ ask: ContentRequest, _ search: SourceSearch) async -> PeerChoice
 
     /// Returns the statements of peers about a name, trusted or not.
     /// - Parameter missing: the name of the name's "not found" entry, if such answers are wanted.
@@ -154,7 +151,8 @@ package enum PeerChoice: Sendable {
     case peers(any PeerBody, lease: (any PeerLease)?)
     /// Fetch from upstream. `lease` is held for the duration of the fetch, so that peers wait for this node.
     /// - isBusy: the peers that reportedly have the body were too busy to serve it.
-    case upstream(lease: (any PeerLease)?, isBusy: Bool = false)
+    /// - passesHolders: peers have the body, but the upstream is much faster.
+    case upstream(lease: (any PeerLease)?, isBusy: Bool = false, passesHolders: Bool = false)
 }
 
 /// The right to fetch an object on behalf of the peers. It lasts until this value is released.
@@ -173,6 +171,8 @@ package protocol PeerBody: Sendable {
     var peer: PeerName { get }
     /// The peer that has the body, if it is in another zone.
     var remoteHolder: PeerName? { get }
+    /// The first peer as a source; nil if no server may replace the peers.
+    var estimate: SourceEstimate? { get }
 
     /// Writes the missing bytes into `ingest`, in any order, verifying each piece against the signed list.
     ///
@@ -187,6 +187,7 @@ package protocol PeerBody: Sendable {
 
 extension PeerBody {
     package var remoteHolder: PeerName? { nil }
+    package var estimate: SourceEstimate? { nil }
     package func orderedReader(from offset: Int64) -> OrderedReader? { nil }
 }
 

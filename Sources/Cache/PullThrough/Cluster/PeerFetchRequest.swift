@@ -1,4 +1,5 @@
 import ChunkStore
+import FetchPlanning
 import PeerExchange
 import Support
 
@@ -22,18 +23,18 @@ extension PeerClient {
     /// Chooses the source of a body, preferring its known holders until a transfer from peers has failed.
     /// - Parameter leaseTimeout: the least time to wait for a lease holder that has no bytes yet.
     func choose(
-        for wanted: PeerFetchRequest, having present: [Range<Int64>], localZoneFailed: Bool,
+        for wanted: PeerFetchRequest, _ search: SourceSearch,
         leaseTimeout: Duration
     ) async
         -> PeerChoice
     {
-        for holder in wanted.holders where !localZoneFailed && present.isEmpty {
+        for holder in wanted.holders where !search.localZoneFailed && search.present.isEmpty {
             if let body = await body(wanted.ask, at: holder) { return .peers(body, lease: nil) }
         }
         let deadline = ContinuousClock.now + leaseTimeout
         while true {
             let start = ContinuousClock.now
-            let choice = await choose(wanted.ask, having: present, localZoneFailed: localZoneFailed)
+            let choice = await choose(wanted.ask, search)
             let end = ContinuousClock.now
             guard choice.leavesZoneWithoutLease, end - start >= SourceSelection.timeout, end < deadline else {
                 return choice
@@ -46,7 +47,7 @@ extension PeerChoice {
     fileprivate var leavesZoneWithoutLease: Bool {
         switch self {
         case .peers(let body, let lease): lease == nil && body.remoteHolder != nil
-        case .upstream(let lease, _): lease == nil
+        case .upstream(let lease, _, _): lease == nil
         }
     }
 }

@@ -62,6 +62,8 @@ package final class Download: Sendable {
     let coordinator: FetchCoordinator
     /// Set for a blob of a repository.
     let layer: (any LayerTransfer)?
+    /// The name of the source that is the second tier.
+    let bucket: String?
     private let layerDemand = Watched(DownloadDemand.background)
     /// The request before `layer` replaced its sources.
     let originalRequest: FetchRequest
@@ -103,8 +105,10 @@ package final class Download: Sendable {
         layer = coordinator.deltas?.transfer(for: request, demand: layerDemand)
         request.sources = layer?.sources ?? request.sources
         // The first source that a layer's transfer opens decides on a delta, and the second tier offers none.
-        if let expected = request.expected, let source = coordinator.secondTier?.source(for: request) {
-            request.sources.insert(.init(source, onAnyFailure: true), at: 0)
+        let bucket = request.expected == nil ? nil : coordinator.secondTier?.source(for: request)
+        self.bucket = bucket?.name
+        if let expected = request.expected, let bucket {
+            request.add(bucket: bucket, rankedBy: coordinator.meter)
             request.sources = coordinator.wrongAnswers.ordered(request.sources, for: expected)
         }
         self.request = request
@@ -134,6 +138,7 @@ package final class Download: Sendable {
                 head.fulfil(.success(.cached(reference, object)))
                 return
             }
+            if let subject = request.peers?.ask.subject { coordinator.meter.forgetChoice(for: subject) }
             await waitForBases()
             let feed = VerifierFeed(request.verifier(), expected: request.expected)
             let remains = await remains(feed)

@@ -2,6 +2,7 @@ import Bandwidth
 import ChunkStore
 import HTTPFront
 import Logging
+import PeerExchange
 import Support
 import Synchronization
 import Upstream
@@ -19,6 +20,9 @@ public final class FetchCoordinator: Sendable {
     package let peers: (any PeerClient)?
     let deltas: (any LayerDeltas)?
     let secondTier: (any SecondTier)?
+    package let meter: SourceMeter
+    /// The number of transfers from peers that a server might outpace.
+    let challenges = Atomic(0)
     package let copyHints = CopyHints()
     let wrongAnswers = BadSourceCache()
     let suspectParts = SuspectParts()
@@ -45,8 +49,10 @@ public final class FetchCoordinator: Sendable {
     package init(
         store: ChunkStore, policy: TransferPolicy = TransferPolicy(), clock: StoreClock = .system,
         metrics: ContentMetrics, audit: any AuditLog = NoAuditLog(), peers: (any PeerClient)?,
-        deltas: (any LayerDeltas)? = nil, secondTier: (any SecondTier)? = nil, logger: Logger
+        deltas: (any LayerDeltas)? = nil, secondTier: (any SecondTier)? = nil,
+        meter: SourceMeter = SourceMeter(), logger: Logger
     ) {
+        self.meter = meter
         (self.peers, self.deltas, self.secondTier) = (peers, deltas, secondTier)
         self.store = store
         self.policy = policy

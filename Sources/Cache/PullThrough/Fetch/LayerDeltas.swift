@@ -24,6 +24,8 @@ package protocol LayerTransfer: Sendable {
 
     /// Whether a delta supplies the bytes, or is about to.
     var isRebuilding: Bool { get }
+    /// Whether much less than the body is likely to cross the link.
+    var savesBytes: Bool { get }
 
     /// How long a node may wait for its first byte on purpose. The peers in its zone wait at least as long for it.
     var firstByteTimeout: Duration { get }
@@ -41,6 +43,7 @@ package protocol LayerTransfer: Sendable {
 }
 
 extension LayerTransfer {
+    package var savesBytes: Bool { isRebuilding }
     package var firstByteTimeout: Duration { .zero }
 
     package func waitsForCommit(of name: ReferenceName, size: Int64) -> Bool { false }

@@ -55,6 +55,10 @@ extension PullPlan {
         case offered(size: Int64?, digest: Digest?, isLeased: Bool = false)
         /// No peer serves the body, or those that have it are busy. With a lease, peers wait for this node.
         case notOffered(isLeased: Bool, isBusy: Bool = false)
+        /// Peers have the body, but a source would deliver it much sooner.
+        case passedOver(isLeased: Bool)
+        /// A source would deliver the rest much sooner than the peers do, which are in another zone or in this one.
+        case outpaced(contiguousEnd: Int64, gained: Bool, areRemote: Bool)
         /// The peers can deliver no more, or are busy. The contiguous prefix ends at `contiguousEnd`.
         case stopped(contiguousEnd: Int64, gained: Bool, isBusy: Bool = false)
         case answered(offset: Int64 = 0, total: Int64? = nil, validator: String? = nil)

@@ -14,6 +14,7 @@ import Upstream
 /// - Peers are tried before sources, at the start and after every interruption. Bytes from outside the zone,
 ///   from peers or sources, are fetched under the lease that came with the peers' response. A node that loses
 ///   the lease follows its new holder.
+/// - Peers are passed over for a much faster source only until that source fails.
 /// - If no source serves the body, the plan waits for busy peers that have it.
 /// - A transfer without readers ends, unless little is missing. The received bytes are kept: on disk if the
 ///   digest is known, otherwise for `TransferPolicy.parkedFor`.
@@ -85,6 +86,12 @@ package struct PullPlan: Sendable {
     /// The digest that the peers report, for bytes that came only from peers.
     private var nodesDigest: Digest?
     private var nodeTriesLeft = Self.nodeTries
+    /// Whether a much faster source may be preferred to peers.
+    private(set) var mayPassNodes = true
+    /// Whether peers that have the body were passed over for a source.
+    private var hasPassedNodes = false
+    /// Whether the holders in this zone were outpaced.
+    private(set) var localZoneIsSlow = false
     private var backoff = BusyPeerBackoff()
     private var leasedAt: Instant?
     private var followsLeft = 2
@@ -137,6 +144,17 @@ package struct PullPlan: Sendable {
             // After the local zone has failed, its peers are not asked again, so keep their busy state.
             backoff.isBusy = isBusy || localZoneFailed && backoff.isBusy
             return askSources(now, leased: isLeased)
+        case (.askNodes, .passedOver(let isLeased)):
+            (hasPassedNodes, backoff.isBusy) = (true, false)
+            return askSources(now, leased: isLeased)
+        case (.fetchFromNodes, .outpaced(let contiguousEnd, let gained, let areRemote)):
+            (offset, hasNodesBytes) = (contiguousEnd, hasNodesBytes || gained)
+            if offset == total { return .finish(size: offset) }
+            hasPassedNodes = true
+            if areRemote { return askSources(now, leased: leasedAt != nil) }
+            // Only the holder of the lease leaves the zone.
+            localZoneIsSlow = true
+            return .askNodes()
         case (.fetchFromNodes, .stopped(let contiguousEnd, let gained, let isBusy)):
             // The peers in this zone may still be busy when those in other zones deliver nothing.
             let wereBusy = backoff.isBusy && nodeTriesLeft <= Self.farTries
@@ -255,6 +273,10 @@ package struct PullPlan: Sendable {
             // contiguous prefix.
             if body.isDigestNamed, sources.current == nil, isRemote { ask.to = ask.from + 1 }
             return .ask(ask)
+        case .wait where hasPassedNodes && mayAskNodes, .giveUp where hasPassedNodes && mayAskNodes:
+            (mayPassNodes, hasPassedNodes, localZoneIsSlow) = (false, false, false)
+            nodeTriesLeft = Self.nodeTries
+            return .askNodes()
         case .wait(let pause): return waitForSlot(now) ?? .wait(pause)
         case .giveUp(let failure):
             if let other = sources.differing { return .giveUp(.contradicted(by: other, at: offset)) }

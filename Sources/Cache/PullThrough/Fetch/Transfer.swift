@@ -1,4 +1,5 @@
 import ChunkStore
+import FetchPlanning
 import NIOCore
 import PeerExchange
 import Support
@@ -21,6 +22,7 @@ struct Transfer {
     /// The response of the last source tried, and its bytes that are not processed yet.
     private var answer: UpstreamResponse?
     private var pending: ByteBuffer?
+    private var metered: MeteredResponse?
     /// The requested end of that response, if it only fills a gap.
     private var gapEnd: Int64?
     /// The source that was unreachable in the last attempt to resume.
@@ -81,7 +83,7 @@ struct Transfer {
     /// Closes the current response.
     private mutating func relinquish() {
         answer?.body.cancel()
-        (answer, pending, gapEnd) = (nil, nil, nil)
+        (answer, pending, gapEnd, metered) = (nil, nil, nil, nil)
     }
 
     private func failure(_ end: PullPlan.End) -> FetchFailure {
@@ -109,8 +111,10 @@ struct Transfer {
         guard let peers = coordinator.peers, let wanted = request.peers else {
             return .notOffered(isLeased: false)
         }
+        var search = download.search(having: ingest)
+        search.localZoneFailed = localZoneFailed
         let choice = await peers.choose(
-            for: wanted, having: ingest?.present ?? [], localZoneFailed: localZoneFailed,
+            for: wanted, search,
             leaseTimeout: download.layer?.firstByteTimeout ?? .zero)
         switch choice {
         case .peers(let body, let lease) where request.admits(body.metadata):
@@ -119,9 +123,10 @@ struct Transfer {
         case .peers(_, let lease):
             self.lease = lease
             return .notOffered(isLeased: lease != nil)
-        case .upstream(let lease, let isBusy):
+        case .upstream(let lease, let isBusy, let passesHolders):
             self.lease = lease
-            return .notOffered(isLeased: lease != nil, isBusy: isBusy)
+            return passesHolders
+                ? .passedOver(isLeased: lease != nil) : .notOffered(isLeased: lease != nil, isBusy: isBusy)
         }
     }
 
@@ -153,8 +158,19 @@ struct Transfer {
             }
         }
         defer { watching.cancel() }
-        var isBusy = false
-        if case .failure(let failure) = await running.result {
+        let challenge = ServerChallenge(to: nodes, in: download).map { challenge in
+            Task {
+                let isOutpaced = await challenge.wait { ingest.presentCount + download.arriving.count }
+                if isOutpaced { running.cancel() }
+                return isOutpaced
+            }
+        }
+        let result = await running.result
+        challenge?.cancel()
+        var (isBusy, isOutpaced) = (false, false)
+        // Only a canceled transfer waits for the challenge, which may be in the middle of a trial.
+        if running.isCancelled { isOutpaced = await challenge?.value ?? false }
+        if case .failure(let failure) = result, !isOutpaced {
             if let error = failure as? StoreError, error.isRefusedWrite, canRelayFromNodes {
                 refusal = error
                 download.state.withLock { $0.whenLonely = nil }
@@ -169,6 +185,10 @@ struct Transfer {
         let gained = ingest.presentCount > before
         // A peer that sent nothing must not be penalized for bytes from others.
         if gained { download.contributors.add(trafficSource.text) }
+        if isOutpaced {
+            return .outpaced(
+                contiguousEnd: ingest.contiguousEnd, gained: gained, areRemote: nodes.remoteHolder != nil)
+        }
         return .stopped(contiguousEnd: ingest.contiguousEnd, gained: gained, isBusy: isBusy)
     }
 
@@ -216,6 +236,7 @@ struct Transfer {
             if let rest = await received.pieceRemainder() { return await open(rest, at: source) }
             gapEnd = received.gapEnd
         }
+        let asked = ContinuousClock.now
         do throws(UpstreamFailure) {
             let answer =
                 attempt.comparesBeginning
@@ -224,6 +245,7 @@ struct Transfer {
                     from: attempt.from, to: attempt.to ?? gapEnd, validator: attempt.validator,
                     isGap: gapEnd != nil)
             (self.answer, trafficSource) = (answer, .upstream(source.name))
+            metered = MeteredResponse(of: source.name, asked: asked, in: download)
             if answer.metadata.isPublic != nil {
                 download.state.withLock { $0.plan.note(node: attempt.source) }
             }
@@ -231,6 +253,7 @@ struct Transfer {
                 offset: answer.metadata.offset, total: answer.metadata.total,
                 validator: answer.metadata.validator)
         } catch {
+            if error.isNobodyThere { coordinator.meter.forgetRate(of: .server(source.name)) }
             if request.expected == nil, attempt.from > 0, error.isNobodyThere {
                 unreachable = (attempt.source, error)
             }
@@ -293,7 +316,10 @@ struct Transfer {
         let offset = range.lowerBound
         guard let answer else { return .ended }
         do throws(UpstreamFailure) {
-            if pending == nil { pending = try await answer.body.next() }
+            if pending == nil {
+                pending = try await answer.body.next()
+                if let pending { metered?.received(pending.readableBytes, isPaced: relay != nil) }
+            }
             if let pending, offset + Int64(pending.readableBytes) > range.upperBound {
                 throw .tooLong(upstream: trafficSource.text, limit: range.upperBound)
             }

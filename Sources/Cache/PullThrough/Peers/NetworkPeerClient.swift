@@ -1,4 +1,5 @@
 import ChunkStore
+import FetchPlanning
 import Gossip
 import PeerExchange
 import Support
@@ -29,7 +30,7 @@ package final class NetworkPeerClient: PeerClient {
     }
 
     package func choose(
-        _ request: ContentRequest, having present: [Range<Int64>], localZoneFailed: Bool
+        _ request: ContentRequest, _ search: SourceSearch
     ) async -> PeerChoice {
         // A child in this node's zone holds the lease while it waits for this node.
         let isForChild = RequestChain.current.hops.contains { hop in
@@ -40,10 +41,16 @@ package final class NetworkPeerClient: PeerClient {
         {
             return .upstream(lease: nil)
         }
-        switch await network.decide(request, having: present, localZoneFailed: localZoneFailed) {
-        case .peers(let transfer, let node, let lease):
-            return .peers(body(transfer, at: node), lease: lease)
-        case .upstream(let lease, let isBusy): return .upstream(lease: lease, isBusy: isBusy)
+        switch await network.decide(request, search) {
+        case .peers(let transfer, let source, let lease):
+            let isRemote = source.kind == .otherZone
+            // A neighbor that is still downloading is as fast as the link that this node would use too.
+            let body = NetworkBody(
+                transfer: transfer, remoteHolder: isRemote ? source.id.node.map(PeerName.init) : nil,
+                estimate: isRemote || transfer.isFromCompleteCopy ? source : nil)
+            return .peers(body, lease: lease)
+        case .upstream(let lease, let isBusy, let passesHolders):
+            return .upstream(lease: lease, isBusy: isBusy, passesHolders: passesHolders)
         }
     }
 
@@ -145,6 +152,7 @@ extension PeerName {
 private struct NetworkBody: PeerBody {
     let transfer: PeerTransfer
     let remoteHolder: PeerName?
+    var estimate: SourceEstimate?
 
     var metadata: ContentMetadata { transfer.metadata }
     var peer: PeerName { PeerName(transfer.signer) }

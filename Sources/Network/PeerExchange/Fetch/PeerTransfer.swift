@@ -101,6 +101,9 @@ package final class PeerTransfer: Sendable {
         list = Mutex((first, 0))
     }
 
+    /// Whether the first peer has the whole body.
+    package var isFromCompleteCopy: Bool { begun.isComplete }
+
     /// Writes the missing bytes into `ingest`, and returns when the body is complete.
     /// - Parameter reading: the lowest offset at which a reader is waiting.
     /// - Throws: `PeerTransferFailure`, or any error from the ingest.
@@ -272,7 +275,6 @@ package final class PeerTransfer: Sendable {
 
     private func fetch(_ question: PeerTransferState.Query, into ingest: Ingest) async -> Event {
         let range = PieceList.range(of: question.piece, size: size)
-        let began = ContinuousClock.now
         let reply: PeerReply
         do throws(PeerFailure) {
             let piece = PieceRequest(ask, transfer, range, digest: question.digest) {
@@ -289,8 +291,7 @@ package final class PeerTransfer: Sendable {
             guard bytes.count == Int(range.upperBound - range.lowerBound), actual == question.digest else {
                 return .piece(question, .differs(actual))
             }
-            let seconds = max((ContinuousClock.now - began) / .seconds(1), 0.000_1)
-            observe(question.node, .throughput(Double(bytes.count) / seconds))
+            observe(question.node, .delivered)
             do { try await ingest.write(bytes, at: range.lowerBound) } catch { return .refused(error) }
             return .piece(question, .written)
         case .busy(let pause): return .piece(question, .busy(.milliseconds(Int64(min(pause, 5000)))))

@@ -183,11 +183,13 @@ package final class ClusterRuntime: Sendable {
         let oldest = settings.revocationMaxAge
         let age = RevocationAge(
             limit: oldest > .zero ? oldest : nil, age: { gossip.revocationAge }, logger: logger)
+        let meter = SourceMeter(bandwidth: bandwidth)
         let caller = ThrottledPeerCaller(connections, bandwidth: bandwidth) { node in
             gossip.members.first { $0.node == node }?.zone == credentials.zone
         }
         let network = PeerNetwork(
-            gossip: gossip, caller: caller, pieceLists: pieceLists, counters: counters, revocations: age,
+            gossip: gossip, caller: caller, pieceLists: pieceLists, counters: counters, meter: meter,
+            revocations: age,
             logger: logger)
         logger.notice(
             "cluster mode enabled",

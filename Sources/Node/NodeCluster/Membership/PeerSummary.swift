@@ -132,7 +132,8 @@ extension ClusterRuntime: ClusterAdministration {
                         zone: view.zone.text,
                         roles: view.roles.names, trust: trust[view.node]?.rawValue,
                         state: view.state.rawValue, software: view.software,
-                        roundTrip: view.roundTrip.map { $0 / .milliseconds(1) }, throughput: view.throughput,
+                        roundTrip: view.roundTrip.map { $0 / .milliseconds(1) },
+                        throughput: network.meter.measurement(of: .member(view.node))?.rate,
                         holds: view.inventoryCount, bytesIn: moved.bytesIn, bytesOut: moved.bytesOut,
                         failures: moved.failures, penalizedFor: moved.lastBadData,
                         expiresInDays: view.expires.map {

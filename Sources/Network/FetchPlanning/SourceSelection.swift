@@ -3,11 +3,10 @@ package import Gossip
 /// A pure state machine that chooses the source of content: the result of the last step goes in, the next
 /// step comes out.
 ///
-/// Sources are tried strictly nearest first, starting with the members of this zone that have or are fetching
-/// the content. Only the member that gets the lease from the content's owners fetches from another zone or
-/// upstream; the rest of the zone follows it, so that each byte crosses the WAN once. Among other zones, only
-/// the nearest one with the content is queried. Leases are advisory: a node that gets no timely response
-/// fetches the content itself.
+/// Sources are tried in the order of their `SourceRanking`, which normally starts with the members of this zone that
+/// have or are fetching the content. Only the member that gets the lease from the content's owners fetches from
+/// another zone or upstream; the rest of the zone follows it, so that each byte crosses the WAN once. Leases are
+/// advisory: a node that gets no timely response fetches the content itself.
 package struct SourceSelection: Sendable {
     package typealias Instant = ContinuousClock.Instant
 
@@ -42,10 +41,18 @@ package struct SourceSelection: Sendable {
     /// tried.
     private static let silentLimit = 4
 
+    /// The number of members of a step `find` that are asked. The others only add to a transfer.
+    package static let askedLimit = 4
+    /// The maximum number of steps `find` for one group of holders outside the zone.
+    private static let roundLimit = 3
+
+    /// Whether holders are ranked behind a server, so that they remain if that fails.
+    package let passesHolders: Bool
+    /// The holders in this zone.
     private let near: [NodeID]
-    /// The holders in other zones, grouped by zone, nearest first.
+    /// The holders to ask under the lease. Those of one step serve a body together.
     private var far: [[NodeID]] = []
-    private let localZoneFailed: Bool
+    private let skipsLocalZone: Bool
     /// The members of this node's zone.
     private let zone: Set<NodeID>
     private let timeout: Duration
@@ -60,23 +67,33 @@ package struct SourceSelection: Sendable {
     private var isOutside = false
 
     /// - Parameters:
-    ///   - holders: the members known to have the content, nearest first.
+    ///   - ranked: the members known to have the content, and any servers, in the order of their ranking.
     ///   - zone: the members of this node's zone.
-    ///   - otherZones: the zone of each remote member.
-    ///   - localZoneFailed: the holders in this zone have failed to deliver the content.
+    ///   - skipsLocalZone: the holders in this zone have failed to deliver the content, or are too slow.
     ///   - timeout: how long to wait for a lease holder that has no bytes yet.
     package init(
-        holders: [NodeID], zone: Set<NodeID>, otherZones: [NodeID: Zone] = [:], localZoneFailed: Bool = false,
+        ranked: [SourceEstimate], zone: Set<NodeID>, skipsLocalZone: Bool = false,
         timeout: Duration = Self.timeout
     ) {
-        near = holders.filter { zone.contains($0) }
-        (self.zone, self.localZoneFailed, self.timeout) = (zone, localZoneFailed, timeout)
-        for node in holders where !zone.contains(node) {
-            let location = otherZones[node]
-            if let known = far.firstIndex(where: { otherZones[$0[0]] == location }) {
-                far[known].append(node)
+        near = ranked.filter { $0.kind == .neighbor }.compactMap(\.id.node)
+        (self.zone, self.timeout) = (zone, timeout)
+        self.skipsLocalZone = skipsLocalZone || ranked.first?.kind != .neighbor
+        let holders = ranked.prefix { $0.id.node != nil }
+        passesHolders = ranked.dropFirst(holders.count).contains { $0.id.node != nil }
+        // Neighbors that another zone has outpaced are asked after it.
+        let asksNeighborsLater = self.skipsLocalZone && !skipsLocalZone
+        var groups: [[SourceEstimate]] = []
+        for holder in holders where holder.kind != .neighbor || asksNeighborsLater {
+            if let last = groups.last?.last, last.kind == holder.kind, last.place == holder.place {
+                groups[groups.count - 1].append(holder)
             } else {
-                far.append([node])
+                groups.append([holder])
+            }
+        }
+        far = groups.flatMap { group in
+            stride(from: 0, to: min(group.count, Self.askedLimit * Self.roundLimit), by: Self.askedLimit).map
+            {
+                group.dropFirst($0).compactMap(\.id.node)
             }
         }
     }
@@ -89,7 +106,7 @@ package struct SourceSelection: Sendable {
 
     private mutating func step(after event: Event, _ now: Instant) -> Step {
         switch (step, event) {
-        case (nil, .start): return near.isEmpty || localZoneFailed ? askOwners(now) : .find(near)
+        case (nil, .start): return skipsLocalZone ? askOwners(now) : .find(near)
         case (.find, .notFound), (.find, .denied):
             if case .notFound(let silent) = event { self.silent.formUnion(silent) }
             if isOutside || isLastLook { return outside() }

@@ -1,0 +1,45 @@
+import ChunkStore
+import FetchPlanning
+import PeerExchange
+import Upstream
+
+/// Ranks a download's bucket, parent and upstream.
+extension Download {
+    /// The servers that may be preferred to peers: the bucket, and the first of the other sources.
+    var servers: [(source: any BodySource, kind: SourceEstimate.Kind)] {
+        guard !request.isStated, request.peers?.holders.isEmpty == true else { return [] }
+        let sources = request.sources.map(\.member)
+        return sources.filter { $0.name == bucket }.map { ($0, .bucket) }
+            + sources.filter { $0.name != bucket }.prefix(1).map { ($0, .upstream) }
+    }
+
+    /// Describes the download for the choice of its next source.
+    func search(having ingest: Ingest?) -> SourceSearch {
+        var search = SourceSearch()
+        search.present = ingest?.present ?? []
+        search.missing = (request.size ?? ingest?.size).map { $0 - (ingest?.presentCount ?? 0) }
+        let (mayPassNodes, isSlow) = state.withLock { ($0.plan.mayPassNodes, $0.plan.localZoneIsSlow) }
+        search.localZoneIsSlow = isSlow
+        // A bucket may lack the body, so it replaces peers only after a trial.
+        search.servers = servers.filter { mayPassNodes && $0.kind == .upstream }.map {
+            coordinator.meter.estimate(ofServer: $0.source.name, $0.kind)
+        }
+        return search
+    }
+
+    /// Changes the record of this download's sources, which `edgenode why` shows.
+    func changeChoice(_ change: (inout SourceMeter.Choice) -> Void) {
+        if let subject = request.peers?.ask.subject { coordinator.meter.changeChoice(for: subject, change) }
+    }
+}
+
+extension FetchRequest {
+    /// Adds the bucket before the other sources, or after them if the first of those outpaces it.
+    mutating func add(bucket: any BodySource, rankedBy meter: SourceMeter) {
+        let estimates =
+            [meter.estimate(ofServer: bucket.name, .bucket)]
+            + sources.prefix(1).map { meter.estimate(ofServer: $0.member.name, .upstream) }
+        let isFirst = meter.ranking.rank(estimates, for: size ?? 0).first?.kind == .bucket
+        sources.insert(.init(bucket, onAnyFailure: true), at: isFirst ? 0 : 1)
+    }
+}

@@ -1,0 +1,115 @@
+import FetchPlanning
+import Gossip
+import PeerExchange
+import Support
+import Synchronization
+import Upstream
+
+/// Watches a transfer from peers for the moment at which a server would finish it several times sooner.
+///
+/// The peers continue meanwhile, so a server that is slow or unreachable costs no time.
+struct ServerChallenge: Sendable {
+    /// A server is tried only if the peers need at least this many more seconds.
+    private static let worthTrying = 2.0
+    /// A trial requests this share of the missing bytes, within `trialSizes`.
+    private static let trialShare: Int64 = 50
+    private static let trialSizes: ClosedRange<Int64> = 128 << 10...8 << 20
+
+    private let download: Download
+    private let peers: SourceEstimate
+    private let servers: [(source: any BodySource, kind: SourceEstimate.Kind)]
+    private let size: Int64
+
+    /// Returns nil if the peers cannot be replaced.
+    init?(to body: any PeerBody, in download: Download) {
+        guard let peers = body.estimate, let size = body.metadata.size, size > Self.trialSizes.lowerBound,
+            download.state.withLock({ $0.plan.mayPassNodes })
+        else { return nil }
+        // Without a digest, only the server from which the peers have the body is likely to send the same bytes.
+        servers = download.servers.filter {
+            download.request.expected != nil || body.metadata.origin == .upstream($0.source.name)
+        }
+        guard !servers.isEmpty, peers.place == nil else { return nil }
+        (self.download, self.peers, self.size) = (download, peers, size)
+    }
+
+    private var meter: SourceMeter { download.coordinator.meter }
+
+    /// Returns true when a server has outpaced the peers, and false when the task is canceled.
+    /// - Parameter received: returns the bytes that the download has.
+    func wait(received: () -> Int64) async -> Bool {
+        download.coordinator.challenges.wrappingAdd(1, ordering: .relaxed)
+        defer { download.coordinator.challenges.wrappingSubtract(1, ordering: .relaxed) }
+        let start = ContinuousClock.now
+        var pace = TransferPace(from: peers)
+        var lacking: Set<SourceID> = []
+        repeat {
+            let bytes = received()
+            pace.observe(bytes, now: meter.now)
+            guard let observed = observed(pace) else { continue }
+            let missing = (size - bytes) * sharers
+            for (source, kind) in servers where !lacking.contains(.server(source.name)) {
+                var server = meter.estimate(ofServer: source.name, kind)
+                let isFaster = meter.ranking.outpaces(server, observed, for: missing)
+                // A bucket may lack the body, however fast it is.
+                if isFaster ? kind == .bucket : isWorthTrying(server, against: observed, missing) {
+                    guard await measure(source, missing: size - bytes) else {
+                        lacking.insert(server.id)
+                        continue
+                    }
+                    server = meter.estimate(ofServer: source.name, kind)
+                }
+                guard meter.ranking.outpaces(server, observed, for: (size - received()) * sharers) else {
+                    continue
+                }
+                download.changeChoice { [server] in $0.outpaced = (observed, server) }
+                return true
+            }
+        } while (try? await Task.sleep(for: .milliseconds(.now - start < .seconds(1) ? 25 : 100))) != nil
+        return false
+    }
+
+    /// The transfers that may share the link with this one. A server's rate is that of the whole link.
+    private var sharers: Int64 { Int64(max(1, download.coordinator.challenges.load(ordering: .relaxed))) }
+
+    /// Returns the peers at the rate at which they deliver, or nil if that is unknown or no server may replace them.
+    private func observed(_ pace: TransferPace) -> SourceEstimate? {
+        guard var rate = pace.rate.map({ $0 * Double(sharers) }) else { return nil }
+        if download.layer?.savesBytes == true {
+            // A delta may be slow because it is being computed. Only a slow link is a reason to give it up.
+            guard let link = meter.measurement(of: peers.id)?.rate else { return nil }
+            rate = max(rate, link)
+        }
+        var observed = peers
+        observed.rate = rate
+        return meter.ranking.mayPass(observed) ? observed : nil
+    }
+
+    private func isWorthTrying(_ server: SourceEstimate, against peers: SourceEstimate, _ missing: Int64)
+        -> Bool
+    {
+        server.rate == nil && download.layer?.savesBytes != true
+            && peers.presumedSeconds(for: missing) >= Self.worthTrying && meter.beginTrial(of: server.id)
+    }
+
+    /// Measures a server with the first bytes of the body, and discards them.
+    /// - Returns: whether the server has sent them.
+    private func measure(_ source: any BodySource, missing: Int64) async -> Bool {
+        let count = min(
+            size, max(Self.trialSizes.lowerBound, min(missing / Self.trialShare, Self.trialSizes.upperBound)))
+        let asked = ContinuousClock.now
+        guard let response = try? await source.open(from: 0, to: count, validator: nil) else { return false }
+        defer { response.body.cancel() }
+        let answered = ContinuousClock.now
+        var received: Int64 = 0
+        while received < count {
+            guard let bytes = try? await response.body.next() else { return false }
+            received += Int64(bytes.readableBytes)
+        }
+        meter.noteResponse(of: .server(source.name), after: answered - asked)
+        // Some of the wait for the response counts, because the first bytes may have arrived with its head.
+        let time = .now - answered + min(answered - asked, .milliseconds(10))
+        meter.note(rate: Double(received) / (time / .seconds(1)), of: .server(source.name))
+        return true
+    }
+}

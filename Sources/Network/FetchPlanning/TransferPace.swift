@@ -1,0 +1,47 @@
+package import Gossip
+
+/// Observes the progress of one transfer, and reports its rate once that is steady.
+///
+/// A single pause proves nothing, because either machine may be busy, and a rate that still grows shows TCP's slow
+/// start instead of the link.
+package struct TransferPace: Sendable {
+    /// Progress older than this is forgotten.
+    private static let memory = Duration.seconds(3)
+    /// A longer pause between two observations means that this node itself is not running.
+    private static let longestPause = Duration.milliseconds(300)
+
+    private let leastSpan: Duration
+    /// The times at which the transfer had grown, each with its length.
+    private var steps: [(at: GossipTime, bytes: Int64)] = []
+    private var last: (at: GossipTime, bytes: Int64)?
+
+    package init(from source: SourceEstimate) {
+        leastSpan =
+            source.kind == .neighbor ? .seconds(1) : max(.milliseconds(200), (source.roundTrip ?? .zero) * 3)
+    }
+
+    /// - Parameter bytes: the bytes received so far.
+    package mutating func observe(_ bytes: Int64, now: GossipTime) {
+        defer { last = (now, bytes) }
+        guard let last else { return }
+        if now - last.at > Self.longestPause { steps = [] }
+        guard bytes > max(last.bytes, steps.last?.bytes ?? 0) else { return }
+        steps.append((now, bytes))
+        while steps.count > 3, now - steps[1].at > max(Self.memory, leastSpan) { steps.removeFirst() }
+    }
+
+    /// Bytes per second, or nil if the rate is not steady.
+    package var rate: Double? {
+        guard steps.count >= 3, let first = steps.first, let last = steps.last,
+            last.at - first.at >= leastSpan
+        else { return nil }
+        let middle = steps.count / 2
+        guard rate(from: middle, to: steps.count - 1) < rate(from: 0, to: middle) * 1.5 else { return nil }
+        return rate(from: 0, to: steps.count - 1)
+    }
+
+    private func rate(from first: Int, to last: Int) -> Double {
+        Double(steps[last].bytes - steps[first].bytes)
+            / max((steps[last].at - steps[first].at) / .seconds(1), 0.001)
+    }
+}

@@ -1,0 +1,161 @@
+internal import ChunkStore
+internal import FetchPlanning
+package import Gossip
+internal import Logging
+internal import Support
+
+/// Asks given members for content.
+extension PeerNetwork {
+    private static let answerWithin = Duration.seconds(2)
+
+    enum SearchTarget<FindResponse: Sendable>: Sendable {
+        case found(FindResponse, at: NodeID)
+        /// A member has the content but refuses to serve it, and no other member has it.
+        case denied
+        /// No member reported having the content.
+        case nothing(silent: [NodeID], isBusy: Bool)
+    }
+
+    /// Queries `nodes` in order until `accept` turns a response into a value.
+    /// - Parameter accept: receives the response and the node's position in `nodes`; returns nil to try the
+    ///   next node.
+    private func findFirst<Value: Sendable>(
+        _ request: ContentRequest, at nodes: ArraySlice<NodeID>, wantsBytes: Bool,
+        accept: (FindResponse, NodeID, _ position: Int) async -> Value?
+    ) async -> SearchTarget<Value> {
+        var silent: [NodeID] = []
+        var (isDenied, isBusy) = (false, false)
+        for (position, node) in nodes.enumerated() {
+            switch await find(request, at: node, wantsBytes: wantsBytes) {
+            case .found(let found):
+                if let value = await accept(found, node, position) { return .found(value, at: node) }
+            case .notCached: break
+            case .busy: isBusy = true
+            case .denied: isDenied = true
+            case .silent: silent.append(node)
+            }
+        }
+        return isDenied && !isBusy ? .denied : .nothing(silent: silent, isBusy: isBusy)
+    }
+
+    func whole(_ request: ContentRequest, limit: Int, from nodes: [NodeID]) async -> SearchTarget<
+        Object
+    > {
+        await findFirst(request, at: nodes.prefix(SourceSelection.askedLimit), wantsBytes: true) {
+            found, node, _ -> Object? in
+            guard found.isComplete, let size = found.metadata.size, size <= Int64(limit) else { return nil }
+            var bytes = found.bytes
+            if bytes == nil { bytes = await read(request, found.transfer, size: size, at: node) }
+            guard let bytes, Int64(bytes.count) == size else { return nil }
+            return Object(bytes: bytes, metadata: found.metadata, peer: node)
+        }
+    }
+
+    /// Fetches a small object from the member that reported it.
+    package func whole(_ request: ContentRequest, limit: Int, at node: NodeID) async -> Object? {
+        guard case .found(let object, _) = await whole(request, limit: limit, from: [node]) else {
+            return nil
+        }
+        return object
+    }
+
+    private func read(_ request: ContentRequest, _ transfer: TransferKey, size: Int64, at node: NodeID) async
+        -> [UInt8]?
+    {
+        var bytes: [UInt8] = []
+        while Int64(bytes.count) < size {
+            let start = Int64(bytes.count)
+            let range = start..<min(size, start + PeerExchange.pieceLength)
+            guard
+                case .ok(let part)? = try? await caller.callWithRetries(
+                    .bytes(request, transfer, range), of: node, within: .piece(.seconds(3))),
+                Int64(part.count) == range.upperBound - range.lowerBound
+            else {
+                gossip.observed(node, .failed)
+                return nil
+            }
+            bytes += part
+        }
+        return bytes
+    }
+
+    private enum Answer {
+        case found(FindResponse)
+        case notCached
+        /// The content is cached, but will not be served.
+        case denied
+        case busy
+        case silent
+    }
+
+    /// - Parameter wantsBytes: whether small content should be returned inline; otherwise the response
+    ///   contains the start of the piece list.
+    private func find(_ contentRequest: ContentRequest, at node: NodeID, wantsBytes: Bool) async -> Answer {
+        let request = PeerRequest.find(
+            contentRequest, knownBytes: 0, knownPieces: 0, timeout: 0, wantsBytes: wantsBytes)
+        do {
+            let timeout = CallTimeout.small(Self.answerWithin)
+            let reply =
+                wantsBytes
+                ? try await caller.callWithRetries(request, of: node, within: timeout)
+                : try await caller.call(request, of: node, within: timeout)
+            switch reply {
+            case .ok(let encoded):
+                let found = try FindResponse(parsing: encoded)
+                guard found.metadata.access == .public || revocations?.isRecent ?? true else {
+                    return .denied
+                }
+                guard contentRequest.admits(found) else {
+                    sentBadData(node, what: "a different blob instead of \(contentRequest)")
+                    return .denied
+                }
+                return contentRequest.relies(on: found.metadata) ? .found(found) : .denied
+            case .denied(let reason):
+                logger.debug("peer \(node) refused to serve \(contentRequest): \(reason)")
+                return .denied
+            case .busy: return .busy
+            case .notCached, .unsupported, .failed: return .notCached
+            }
+        } catch is WireError {
+            sentBadData(node, what: "invalid response for \(contentRequest)")
+            return .denied
+        } catch {
+            logger.debug("request to peer \(node) for \(contentRequest) failed: \(error)")
+            gossip.observed(node, .failed)
+            return .silent
+        }
+    }
+
+    /// The availability of a body at one member.
+    package enum Offer: Sendable {
+        /// The member has the whole body.
+        case cached(PeerTransfer)
+        /// The member has none of the body, or only a part.
+        case notYet
+        case denied
+    }
+
+    package func offer(_ request: ContentRequest, by node: NodeID) async -> Offer {
+        switch await transfer(request, from: [node]) {
+        case .found(let transfer, _) where transfer.metadata.digest != nil: .cached(transfer)
+        case .denied: .denied
+        case .found, .nothing: .notYet
+        }
+    }
+
+    func transfer(
+        _ request: ContentRequest, having present: [Range<Int64>] = [], from nodes: [NodeID]
+    ) async -> SearchTarget<PeerTransfer> {
+        await findFirst(request, at: nodes.prefix(SourceSelection.askedLimit), wantsBytes: false) {
+            found, node, position -> PeerTransfer? in
+            // Skip a peer that is itself waiting for the rest and has nothing that this node lacks.
+            guard found.isFed || found.adds(to: present) else { return nil }
+            return PeerTransfer(
+                request, found: found, first: node, others: Array(nodes.dropFirst(position + 1)),
+                caller: caller,
+                pieceLists: pieceLists, cluster: gossip.credentials.cluster,
+                observe: { [gossip] node, observation in gossip.observed(node, observation) },
+                penalize: { [weak self] node, what in self?.sentBadData(node, what: what) })
+        }
+    }
+}

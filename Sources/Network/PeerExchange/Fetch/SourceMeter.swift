@@ -1,0 +1,149 @@
+package import Bandwidth
+package import FetchPlanning
+package import Gossip
+internal import Support
+internal import Synchronization
+
+/// This node's measurements of all its sources, and its recent choices among them.
+package final class SourceMeter: Sendable {
+    /// The sources that were considered for one body, and what they sent.
+    package struct Choice: Sendable {
+        package let at = ContinuousClock.now
+        /// The bytes for which the sources were ranked.
+        package var size: Int64
+        /// The best sources in order, as they were estimated at the time.
+        package var ranking: [SourceEstimate]
+        package var savesBytes: Bool
+        /// The peers that turned out to be too slow, and the server that replaced them, as measured then.
+        package var outpaced: (peers: SourceEstimate, by: SourceEstimate)?
+        /// The bytes that each source has sent.
+        package var served: [SourceID: Int64] = [:]
+    }
+
+    /// An outstanding request, which counts as busy time of its source until it is released.
+    package final class Request: Sendable {
+        private let meter: SourceMeter
+        private let source: SourceID
+
+        fileprivate init(_ meter: SourceMeter, _ source: SourceID) {
+            (self.meter, self.source) = (meter, source)
+        }
+
+        deinit { meter.update(source) { $0.rate.end(now: $1) } }
+
+        package func received(_ count: Int) {
+            meter.update(source) { $0.rate.received(Int64(count), now: $1) }
+        }
+    }
+
+    private struct Link {
+        var rate = RateEstimate()
+        /// The time until a server began its last response.
+        var responseTime: Duration?
+        var lastTrial: GossipTime?
+    }
+
+    private static let rankingLimit = 12
+    /// The least time between two trials of one server.
+    private static let trialPause = Duration.seconds(60)
+
+    private let start = ContinuousClock.now
+    private let bandwidth: BandwidthLimiter?
+    private let isMetered = Atomic(false)
+    private let links = Mutex<[SourceID: Link]>([:])
+    private let choices = Mutex(ExpiringCache<ContentRequest.Subject, Choice>(limit: 2048))
+
+    package init(bandwidth: BandwidthLimiter? = nil) { self.bandwidth = bandwidth }
+
+    package var now: GossipTime { GossipTime() + (ContinuousClock.now - start) }
+
+    package func configure(isMetered: Bool) { self.isMetered.store(isMetered, ordering: .relaxed) }
+
+    /// The ranking under the current settings.
+    package var ranking: SourceRanking {
+        SourceRanking(savesBytes: isMetered.load(ordering: .relaxed) || bandwidth?.rate ?? 0 > 0)
+    }
+
+    // MARK: measurements
+
+    /// - Parameter delay: the time before any of the request's bytes can arrive.
+    package func begin(at source: SourceID, delay: Duration = .zero) -> Request {
+        update(source) { $0.rate.begin(delay: delay, now: $1) }
+        return Request(self, source)
+    }
+
+    /// Records the time until a server began a response.
+    package func noteResponse(of source: SourceID, after time: Duration) {
+        update(source) { link, _ in link.responseTime = time }
+    }
+
+    /// Records a rate that the caller has measured itself.
+    package func note(rate: Double, of source: SourceID) { update(source) { $0.rate.record(rate, now: $1) } }
+
+    /// Discards the rate of a server that has failed.
+    package func forgetRate(of source: SourceID) { update(source) { link, _ in link.rate.forget() } }
+
+    /// Returns whether the caller may measure a server now. Concurrent transfers share one trial.
+    package func beginTrial(of source: SourceID) -> Bool {
+        update(source) { link, now in
+            guard link.lastTrial.map({ now - $0 >= Self.trialPause }) ?? true else { return false }
+            link.lastTrial = now
+            return true
+        }
+    }
+
+    /// Returns a source's bytes per second and the age of the measurement, or nil if there is no recent one.
+    package func measurement(of source: SourceID) -> (rate: Double, age: Duration)? {
+        links.withLock { $0[source]?.rate.measurement(now: now) }
+    }
+
+    /// The servers that this node has fetched from.
+    package var servers: [SourceID] { links.withLock { $0.keys.filter { $0.node == nil } } }
+
+    package func estimate(of member: PeerStanding) -> SourceEstimate {
+        SourceEstimate(
+            .member(member.node), member.isNeighbor ? .neighbor : .otherZone, roundTrip: member.roundTrip,
+            rate: measurement(of: .member(member.node))?.rate, place: member.place,
+            isDemoted: member.isDemoted)
+    }
+
+    package func estimate(ofServer name: String, _ kind: SourceEstimate.Kind) -> SourceEstimate {
+        let link = links.withLock { $0[.server(name)] }
+        return SourceEstimate(
+            .server(name), kind, roundTrip: link?.responseTime, rate: link?.rate.measurement(now: now)?.rate)
+    }
+
+    private func update<Value>(_ source: SourceID, _ change: (inout Link, GossipTime) -> Value) -> Value {
+        links.withLock { change(&$0[source, default: Link()], now) }
+    }
+
+    // MARK: choices
+
+    /// Records the ranking with which the transfer of a body begins or resumes.
+    package func noteRanking(_ ranked: [SourceEstimate], of subject: ContentRequest.Subject, size: Int64) {
+        var choice = Choice(
+            size: size, ranking: Array(ranked.prefix(Self.rankingLimit)), savesBytes: ranking.savesBytes)
+        choices.withLock { choices in
+            if let earlier = choices.value(for: subject, now: .now) {
+                (choice.outpaced, choice.served) = (earlier.outpaced, earlier.served)
+            }
+            choices.set(choice, for: subject, until: .now + .seconds(7 * 86_400))
+        }
+    }
+
+    /// Changes the choice for a body, if there is one.
+    package func changeChoice(for subject: ContentRequest.Subject, _ change: (inout Choice) -> Void) {
+        choices.withLock { choices in
+            guard var choice = choices.value(for: subject, now: .now) else { return }
+            change(&choice)
+            choices.set(choice, for: subject, until: choice.at + .seconds(7 * 86_400))
+        }
+    }
+
+    /// Discards the choice of an earlier download of a body.
+    package func forgetChoice(for subject: ContentRequest.Subject) { choices.withLock { $0.remove(subject) } }
+
+    package func choice(for subject: ContentRequest.Subject) -> Choice? {
+        choices.withLock { $0.value(for: subject, now: .now) }
+    }
+}
