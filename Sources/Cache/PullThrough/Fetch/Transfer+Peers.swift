@@ -1,0 +1,129 @@
+import ChunkStore
+import FetchPlanning
+import NIOCore
+import PeerExchange
+import Support
+import Upstream
+
+/// The steps that fetch from peers.
+extension Transfer {
+    mutating func askNodes(_ localZoneFailed: Bool) async -> PullPlan.Event {
+        relinquish()
+        // Release the lease before requesting a new one. The owner would take a later release for the end of
+        // the new lease.
+        lease = nil
+        guard let peers = coordinator.peers, let wanted = request.peers else {
+            return .notOffered(isLeased: false)
+        }
+        var search = download.search(having: ingest)
+        search.localZoneFailed = localZoneFailed
+        let choice = await peers.choose(
+            for: wanted, search,
+            leaseTimeout: download.layer?.firstByteTimeout ?? .zero)
+        switch choice {
+        case .peers(let body, let lease) where request.admits(body.metadata):
+            (nodes, trafficSource, self.lease) = (body, body.peer.origin, lease)
+            return .offered(size: body.metadata.size, digest: body.metadata.digest, isLeased: lease != nil)
+        case .peers(_, let lease):
+            self.lease = lease
+            return .notOffered(isLeased: lease != nil)
+        case .upstream(let lease, let isBusy, let passesHolders):
+            self.lease = lease
+            return passesHolders
+                ? .passedOver(isLeased: lease != nil) : .notOffered(isLeased: lease != nil, isBusy: isBusy)
+        }
+    }
+
+    mutating func fetchFromNodes() async -> PullPlan.Event {
+        guard let nodes, let ingest else { return .stopped(contiguousEnd: 0, gained: false) }
+        download.note(isPrivate: request.isPrivate(nodes.metadata))
+        let before = ingest.presentCount
+        let download = download
+        let running = Task {
+            if let holder = nodes.remoteHolder, let size = nodes.metadata.size {
+                try ingest.setSize(size)
+                try await download.layer?.fill(
+                    ingest, digest: nodes.metadata.digest, size: size, isPublic: !download.isPrivate,
+                    from: holder)
+                if ingest.presentCount == size { return }
+            }
+            try await ArrivingBytes.$current.withValue(download.arriving) {
+                try await nodes.run(into: ingest, reading: { download.lowestPosition })
+            }
+        }
+        download.state.withLock { state in
+            state.whenLonely = { if download.isAbandoned(at: ingest.presentCount) { running.cancel() } }
+        }
+        // A peer that made a request a moment ago counts as a reader, so check periodically whether it has
+        // returned.
+        let watching = Task {
+            await PeriodicTask.run(every: Download.peerTimeout, starting: .afterInterval) {
+                if download.isAbandoned(at: ingest.presentCount) { running.cancel() }
+            }
+        }
+        defer { watching.cancel() }
+        let challenge = ServerChallenge(to: nodes, in: download).map { challenge in
+            Task {
+                let isOutpaced = await challenge.wait { ingest.presentCount + download.arriving.count }
+                if isOutpaced { running.cancel() }
+                return isOutpaced
+            }
+        }
+        let result = await running.result
+        challenge?.cancel()
+        var (isBusy, isOutpaced) = (false, false)
+        // Only a canceled transfer waits for the challenge, which may be in the middle of a trial.
+        if running.isCancelled { isOutpaced = await challenge?.value ?? false }
+        if case .failure(let failure) = result, !isOutpaced {
+            if let error = failure as? StoreError, error.isRefusedWrite, canRelayFromNodes {
+                refusal = error
+                download.state.withLock { $0.whenLonely = nil }
+                if ingest.presentCount > before { download.contributors.add(trafficSource.text) }
+                return .refusedFromNodes(contiguousEnd: ingest.contiguousEnd)
+            }
+            isBusy = failure as? PeerTransferFailure == .busy
+            coordinator.logger.notice(
+                "failed to fetch \(request.name) at byte \(ingest.contiguousEnd): \(nodes.peer): \(failure)")
+        }
+        download.state.withLock { $0.whenLonely = nil }
+        let gained = ingest.presentCount > before
+        // A peer that sent nothing must not be penalized for bytes from others.
+        if gained { download.contributors.add(trafficSource.text) }
+        if isOutpaced {
+            return .outpaced(
+                contiguousEnd: ingest.contiguousEnd, gained: gained, areRemote: nodes.remoteHolder != nil)
+        }
+        return .stopped(contiguousEnd: ingest.contiguousEnd, gained: gained, isBusy: isBusy)
+    }
+
+    var canRelayFromNodes: Bool {
+        request.isRead && download.state.withLock { $0.plan.isFromNodes }
+            && nodes?.orderedReader(from: 0) != nil
+            && coordinator.badlyRelayed.withLock { $0.value(for: request.name, now: .now) == nil }
+    }
+
+    /// Relays the rest of the body from the peers.
+    mutating func relayFromNodes() async throws -> PullPlan.Event {
+        let start = download.state.withLock { $0.plan.offset }
+        guard let nodes, var reader = nodes.orderedReader(from: start) else {
+            return .stopped(contiguousEnd: start, gained: false)
+        }
+        download.note(isPrivate: request.isPrivate(nodes.metadata))
+        // No source can continue a body without a digest, so a small one is passed on only once it is complete.
+        let isWithheld = request.expected == nil && total ?? .max <= UnstoredContent.wholeLimit
+        var (offset, received) = (start, ByteBuffer())
+        do {
+            while let bytes = try await reader.next() {
+                received.writeBytes(bytes)
+                if isWithheld, offset + Int64(received.readableBytes) != total { continue }
+                download.contributors.add(trafficSource.text)
+                try await pass(received, at: offset)
+                (offset, received) = (offset + Int64(received.readableBytes), ByteBuffer())
+            }
+        } catch let failure as PeerTransferFailure {
+            coordinator.logger.notice(
+                "failed to fetch \(request.name) at byte \(offset): \(nodes.peer): \(failure)")
+        }
+        return .stopped(contiguousEnd: offset, gained: offset > start)
+    }
+}
