@@ -1,0 +1,48 @@
+import PullThrough
+import Support
+import Testing
+import Upstream
+
+/// How a body moves from slow peers to a source, and back.
+@Suite struct PullPlanRankingTests: PullPlanScript {
+    private typealias Line = PullPlanLine
+
+    private func fetching(isLeased: Bool) -> [Line] {
+        [
+            Line(.start(), .askNodes()),
+            Line(.offered(size: 1000, digest: nil, isLeased: isLeased), .begin(size: 1000)),
+            Line(.done, .fetchFromNodes),
+        ]
+    }
+
+    @Test func sourceContinuesAfterSlowZone() {
+        play(
+            Self.nodes(Self.layer),
+            fetching(isLeased: true) + [
+                Line(.outpaced(contiguousEnd: 300, gained: true, areRemote: true), .ask(.init(0, from: 300))),
+                Line(.answered(offset: 300, total: 1000), .read(300..<1000)),
+            ])
+    }
+
+    @Test func leavingSlowNeighborNeedsTheLease() {
+        play(
+            Self.nodes(Self.layer),
+            fetching(isLeased: false) + [
+                Line(.outpaced(contiguousEnd: 300, gained: true, areRemote: false), .askNodes()),
+                Line(.passedOver(isLeased: true), .ask(.init(0, from: 300))),
+            ])
+    }
+
+    @Test func returnsToPeersWhenEverySourceHasFailed() {
+        play(
+            Self.with(Self.nodes(Self.layer)) { $0.fallsBack = [true, false] },
+            [
+                Line(.start(), .askNodes()), Line(.passedOver(isLeased: true), .ask(.init(0))),
+                Line(.failed(Self.refused(404)), .ask(.init(1))),
+                Line(.failed(Self.refused(404)), .askNodes()),
+                Line(.offered(size: 1000, digest: nil, isLeased: true), .begin(size: 1000)),
+                Line(.done, .fetchFromNodes),
+                Line(.stopped(contiguousEnd: 1000, gained: true), .finish(size: 1000)),
+            ])
+    }
+}
