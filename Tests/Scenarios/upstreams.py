@@ -83,7 +83,7 @@ class Server:
                     self.send_header(name, str(value))
                 self.end_headers()
                 if self.command != "HEAD":
-                    self.wfile.write(body)
+                    server.write_body(self, body)
 
             do_GET = do_HEAD = do_POST = do_PUT = do_PATCH = do_DELETE = do_CONNECT = handle_request
 
@@ -101,6 +101,9 @@ class Server:
 
     def read_body(self, request):
         return request.rfile.read(int(request.headers.get("Content-Length", 0)))
+
+    def write_body(self, request, body):
+        request.wfile.write(body)
 
     def close(self):
         self.listener.shutdown()
