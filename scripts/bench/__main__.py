@@ -12,7 +12,7 @@ import tempfile
 import time
 import traceback
 
-from . import machine, processes, report, results
+from . import machine, peers, processes, report, results
 
 # Names of the sections, and of the modules that measure them.
 SECTIONS = {
@@ -20,7 +20,7 @@ SECTIONS = {
     "hosted-push": "hosted_push", "cluster": "cluster", "dedup": "dedup", "gossip": "gossip", "scale": "scale",
     "updates": "updates", "fleet": "fleet", "enrollment": "enrollment", "security": "security", "bucket": "bucket",
     "kubernetes": "kubernetes", "update-kinds": "update_kinds", "update-links": "update_links", "journey": "journey",
-    "link": "link", "far": "far", "zone": "zone",
+    "link": "link", "far": "far", "zone": "zone", "peers": "peers",
 }
 
 
@@ -47,8 +47,8 @@ def main():
     parser.add_argument("sections", nargs="*", metavar="SECTION", help=", ".join(SECTIONS))
     words = parser.parse_args()
     for name in words.sections:
-        if name not in SECTIONS:
-            parser.error(f"there is no section {name}; known: {' '.join(SECTIONS)}")
+        if name not in SECTIONS and name not in peers.cases():
+            parser.error(f"there is no section {name}; known: {' '.join([*SECTIONS, *peers.cases()])}")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     root = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
     docs = words.docs or os.path.join(root, "docs")
@@ -56,7 +56,8 @@ def main():
     if words.page:
         report.write(results.load(kept), docs)
     failed = []
-    for name in [] if words.page else words.sections or SECTIONS:
+    sections = [] if words.page else words.sections or SECTIONS
+    for name in [part for section in sections for part in (peers.cases() if section == "peers" else [section])]:
         if not measure(name, words.quick, root, kept, words.long):
             failed.append(name)
         report.write(results.load(kept), docs)
@@ -72,8 +73,11 @@ def measure(name, quick, root, kept, long):
     os.chmod(folder, 0o755)
     start, about = time.monotonic(), machine.describe()
     try:
-        section = importlib.import_module(f".{SECTIONS[name]}", __package__)
-        found = section.measure(Bench(quick, root, folder, long))
+        bench = Bench(quick, root, folder, long)
+        if name in SECTIONS:
+            found = importlib.import_module(f".{SECTIONS[name]}", __package__).measure(bench)
+        else:
+            found = peers.measure(bench, name)
         results.save(kept, name, found.data(quick, about, time.monotonic() - start))
         for reason in found.missing:
             print(f"  not measured: {reason}", file=sys.stderr)
