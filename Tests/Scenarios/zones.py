@@ -135,6 +135,11 @@ class ZoneNode(WanNode):
             lines[table] = f"{fixed}\n{lines.get(table, '')}"
         self.configure("".join(f"[{table}]\n{text}\n" for table, text in lines.items()) + mirror + self.upstream.sums_table + self.more)
 
+    def shut_down(self):
+        """Ends the node gracefully, whereas `stop` kills it."""
+        self.process.terminate()
+        self.process.wait(120)
+
     def ask(self, *words, **options):
         with self.host.inside():
             return Node.ask(self, *words, **options)
@@ -162,6 +167,7 @@ class Lab:
 
     def __init__(self, program=PROGRAM):
         self.program, self.cleanup, self.site_numbers = program, ExitStack(), itertools.count(1)
+        self.members = []
         with self.cleanup:
             self.internet = Internet(self)
             self.upstream = self.enterContext(closing(Upstream(self.internet)))
@@ -187,18 +193,30 @@ class Lab:
 
     def cluster(self, *nodes, roles=()):
         """Starts the nodes as a cluster with a seed list, in the zones of their sites, and waits until all see each other."""
-        first, *others = nodes
-        for node in nodes:
-            node.seeds = [f"{seed.host.address}:{CLUSTER_PORT}" for seed in nodes]
-            node.set()
+        self.members = []
+        return self.join(*nodes, roles=roles)
+
+    def join(self, *nodes, roles=()):
+        """Adds nodes to the last cluster, and waits until all running members see each other."""
+        first = (self.members or nodes)[0]
         options = [word for role in roles for word in ("--role", role)]
-        first.command("cluster", "init", "--zone", first.site.name, *options)
+        self.members += nodes
+        for node in nodes:
+            node.seeds = [f"{seed.host.address}:{CLUSTER_PORT}" for seed in self.members]
+            node.set()
+        if first in nodes:
+            first.command("cluster", "init", "--zone", first.site.name, *options)
+        others = [node for node in nodes if node is not first]
         zones = {node.site.name for node in others}
         tokens = {zone: first.command("cluster", "invite", "--reusable", "--zone", zone, *options).stdout for zone in zones}
         together(lambda node: node.command("join", "-", stdin=tokens[node.site.name]), others)
         together(ZoneNode.start, nodes)
-        wait_until(lambda: all(alive_peers(node) == len(others) for node in nodes), "the nodes see each other")
+        self.wait_for_members()
         return nodes
+
+    def wait_for_members(self):
+        running = [node for node in self.members if node.process.poll() is None]
+        wait_until(lambda: all(alive_peers(node) == len(running) - 1 for node in running), "the nodes see each other")
 
 
 @needs_root
