@@ -88,6 +88,20 @@ class BenchmarksPageTests(unittest.TestCase):
             self.assertIn("| `go mod tidy` (s) | 2 |", page)
             self.assertEqual("Rounds recorded: " in page, rounds < 5)
 
+    def test_separately_recorded_cases_share_a_table_that_names_the_missed_goals(self) -> None:
+        def case(row: str, samples: list[float], **fields: object) -> dict:
+            table = {"title": "ratio", "unit": "ratio", "better": "less", "cases": {row: {"edgenode": samples}}}
+            return {**recorded_results()["cold"], "tables": [table], **fields}
+
+        older = {"date": "2000-01-01 00:00 UTC", "machine": {**recorded_results()["cold"]["machine"], "binary": "0" * 64}}
+        results = {"peers/a": case("fast and slow holder", [1.0, 1.0, 1.5]), "peers/b": case("three holders", [0.5], **older)}
+        page = render(results)["benchmarks.md"]
+        self.assertIn("| 1 ±25% | 1.50 | 3 | 1.15 | met in 2 of 3 rounds |", page)
+        self.assertIn("| 0.50 |  | 1 | 0.4 | missed |", page)
+        self.assertIn("**Missed goals:** three holders: time, by that from one of them.", page)
+        self.assertIn("| not measured |  |  | 0.05 |  |", page)
+        self.assertIn("an earlier build than the other cases: `peers/b`.", page)
+
     def test_the_page_is_generated_from_the_recorded_samples(self) -> None:
         for path, text in render(recorded_results()).items():
             self.assertEqual((DOCS / path).read_text(), text, "edit scripts/bench/page.md, then run: PYTHONPATH=scripts python3 -m bench --page")

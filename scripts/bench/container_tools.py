@@ -41,19 +41,26 @@ wait_for() {
 """
 
 
-def run_isolated(script: str, *options: str, **variables: str) -> None:
-    """Runs a shell script. `options` are further options of unshare."""
+def run_isolated(script: str, *options: str, **variables: str) -> str:
+    """Runs a shell script and returns its output. `options` are further options of unshare."""
     environment = {
         "HOME": "/run",
         "PATH": f"{DOCKER}/usr/bin:{DOCKER}/usr/sbin:{DOCKER}/usr/libexec/docker/cli-plugins:{CLIENTS}/usr/bin:/usr/sbin:/usr/bin:/sbin:/bin",
         "LD_LIBRARY_PATH": ":".join(map(str, [*CLIENTS.glob("usr/lib/*-gnu"), *CLIENTS.glob("lib/*-gnu")])),
     }
-    run(["unshare", "--mount-proc", "--pid", "--kill-child", *options, "sh", "-ec", PRELUDE + script], 900, env=environment | variables)
+    return str(run(["unshare", "--mount-proc", "--pid", "--kill-child", *options, "sh", "-ec", PRELUDE + script], 900, env=environment | variables))
 
 
 def pull_with_containerd(reference: str, range_size: int = 0) -> None:
     """Pulls, verifies and unpacks an image in the caller's network namespace, in parallel ranges if `range_size` is set."""
     run_isolated(f'{CONTAINERD}ctr images pull --plain-http "$IMAGE"', IMAGE=reference, RANGE_SIZE=str(range_size))
+
+
+def fetch_with_containerd(reference: str) -> float:
+    """Downloads and verifies an image in the caller's network namespace. Returns the seconds, without the start of containerd."""
+    script = f'{CONTAINERD}ctr version >/dev/null; date +%s.%N; ctr content fetch --plain-http "$IMAGE" >/dev/null; date +%s.%N'
+    start, end = map(float, run_isolated(script, IMAGE=reference).split())
+    return end - start
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,9 @@
 """Section `peers`: which source a node uses, and how few bytes it needs from it.
 
-Each case is run and recorded separately, as `peers/CASE`. BENCH_BASELINE names an older program to measure as well.
+Each case is run and recorded separately, as `peers/CASE`. BENCH_BASELINE names the program of release 0.5.0, to measure it as well.
 """
+
+# mypy: allow-untyped-calls
 
 import importlib
 import os
@@ -9,6 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .peers_run import BASELINE, Run
+from .processes import Failed
 from .results import OURS, Result
 
 # Each module maps the names of its cases to their functions in CASES.
@@ -23,7 +26,11 @@ def cases() -> dict[str, Callable[[Run], None]]:
 
 
 def measure(bench: Any, name: str) -> Result:
+    if os.geteuid() != 0:
+        raise Failed("network namespaces need root")
     result = Result()
+    if build := os.environ.get("BENCH_BUILD"):
+        result.notes.append(f"Measured with {build}.")
     for competitor, program in (OURS, os.environ["EDGENODE"]), (BASELINE, os.environ.get("BENCH_BASELINE")):
         if program:
             cases()[name](Run(bench, result, competitor, program))

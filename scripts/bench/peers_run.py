@@ -11,7 +11,7 @@ from typing import Any
 from .results import Result
 from .rounds import ROUNDS
 
-BASELINE = "baseline"
+BASELINE = "0.5.0"
 
 
 @dataclass(frozen=True)

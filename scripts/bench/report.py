@@ -4,6 +4,7 @@ These fenced blocks in page.md are replaced. Rows and columns without results ar
 
     table SECTION[: COLUMN; ...]     lines: LABEL | QUANTITY | CASE [| BASELINE, if it is not the best competitor]
     updates SECTION                  lines: LABEL [| CASE]; the bytes, time and memory of each update
+    goals SECTION                    lines: LABEL | QUANTITY | CASE [| GOAL]; lists the missed goals below the table
     headlines                        lines: LABEL | SECTION | QUANTITY | CASE | COMPETITOR ...; a bar chart
     chart SECTION                    the chart of link_chart.py
     losses                           lines: SECTION | PATTERN of labels | REASON; lists all losses, with or without a reason
@@ -22,7 +23,8 @@ from statistics import median
 from typing import Any, NamedTuple
 
 from . import headline_chart, link_chart
-from .report_rows import Results, Row, markdown_table, number, printed, ratio
+from .peers_run import BASELINE
+from .report_rows import Results, Row, combine_cases, markdown_table, number, printed, ratio
 from .results import OURS
 from .rounds import ROUNDS
 
@@ -55,7 +57,7 @@ class Loss(NamedTuple):
 
 def write(results: Results, docs: str) -> None:
     Path(docs, "benchmarks").mkdir(parents=True, exist_ok=True)
-    Path(docs, "benchmarks.md").write_text(Page(results, Path(docs)).render(Path(__file__).with_name("page.md").read_text()))
+    Path(docs, "benchmarks.md").write_text(Page(combine_cases(results), Path(docs)).render(Path(__file__).with_name("page.md").read_text()))
 
 
 class Page:
@@ -69,7 +71,10 @@ class Page:
         self.columns: list[str] = []
 
     def render(self, template: str) -> str:
-        makers = {"table": self.table, "updates": self.updates, "headlines": self.headlines, "chart": self.chart, "build": self.describe_build}
+        makers = {
+            "table": self.table, "updates": self.updates, "goals": self.goals, "headlines": self.headlines, "chart": self.chart,
+            "build": self.describe_build,
+        }
 
         def expand(block: re.Match[str]) -> str:
             if block[1] not in makers:
@@ -145,6 +150,23 @@ class Page:
             cells.append([size.label, size.cell(way), *map(size.cell, PATCH_TOOLS), duration, memory.cell(way)])
         table = markdown_table(["case", "bytes", *PATCH_TOOLS, "time", "memory (MB)"], cells)
         return table + (f"\n\nThe median of these {len(shares)} updates is {median(shares):.0%} of the layer." if len(shares) > 1 else "")
+
+    def goals(self, lines: Lines) -> str:
+        cells, missed = [], []
+        for label, quantity, case, *rest in lines:
+            row, goal = Row.find(self.results, label, self.section, quantity, case), "".join(rest)
+            if OURS not in row.samples:
+                cells.append([label, "", "not measured", "", "", goal, ""])
+                continue
+            samples = row.samples[OURS]
+            worst = (max if row.lower_is_better else min)(samples)
+            verdict = row.verdict(float(goal)) if goal else ""
+            if verdict == "missed":
+                missed.append(label)
+            label += " ↑" * (not row.lower_is_better)
+            cells.append([label, row.cell(BASELINE), row.cell(OURS), number(worst) * (len(samples) > 1), str(len(samples)), goal, verdict])
+        table = markdown_table(["case", BASELINE, OURS, "worst round", "rounds", "goal", "result"], cells)
+        return table + (f"\n\n**Missed goals:** {'; '.join(missed)}." if missed else "")
 
     def headlines(self, lines: Lines) -> str:
         rows = []

@@ -15,6 +15,24 @@ LABELS = {"each for itself": "direct", "the node without rules": "edgenode witho
 Results = Mapping[str, Any]
 
 
+def combine_cases(results: Results) -> Results:
+    """Joins the cases that are recorded as SECTION/CASE into one section, which has the build of the latest case."""
+    combined = {name: data for name, data in results.items() if "/" not in name}
+    for section in dict.fromkeys(name.partition("/")[0] for name in results if "/" in name):
+        cases = {name: data for name, data in results.items() if name.startswith(f"{section}/")}
+        latest = max(cases.values(), key=lambda data: data["date"])
+        notes = [note for data in cases.values() for note in data["notes"]]
+        if earlier := [f"`{name}`" for name, data in cases.items() if data["machine"]["binary"] != latest["machine"]["binary"]]:
+            notes.append(f"Measured with an earlier build than the other cases: {', '.join(earlier)}.")
+        combined[section] = latest | {
+            "notes": list(dict.fromkeys(notes)),
+            "missing": [reason for data in cases.values() for reason in data["missing"]],
+            "tables": [table for data in cases.values() for table in data["tables"]],
+            "quick": any(data["quick"] for data in cases.values()),
+        }
+    return combined
+
+
 def printed(name: str) -> str:
     return LABELS.get(name, name)
 
@@ -51,8 +69,8 @@ class Row:
     @staticmethod
     def find(results: Results, label: str, section: str, quantity: str, case: str) -> "Row":
         for table in results.get(section, {}).get("tables", []):
-            if table["title"] == quantity:
-                return Row(label, printed(table["unit"]), table["better"] == "less", table["cases"].get(case, {}))
+            if table["title"] == quantity and case in table["cases"]:
+                return Row(label, printed(table["unit"]), table["better"] == "less", table["cases"][case])
         return Row(label, "", True, {})
 
     def value(self, name: str) -> float:
@@ -70,6 +88,17 @@ class Row:
         if OURS not in self.samples or not others:
             return None
         return (min if self.lower_is_better else max)(others, key=self.value)
+
+    def verdict(self, goal: float) -> str:
+        """Judges the median, and counts the rounds if only some reach the goal."""
+
+        def reaches(value: float) -> bool:
+            return value <= goal if self.lower_is_better else value >= goal
+
+        if not reaches(self.value(OURS)):
+            return "missed"
+        count, rounds = sum(map(reaches, self.samples[OURS])), len(self.samples[OURS])
+        return "met" if count == rounds else f"met in {count} of {rounds} rounds"
 
     def advantage(self, baseline: str, name: str = OURS) -> str:
         ours, theirs = number(self.value(name)), number(self.value(baseline))
