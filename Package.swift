@@ -132,8 +132,8 @@ let cache: [Target] = [
         "DeltaTransfer",
         [
             "Support", "Bandwidth", "Deflate", "LayerDelta", "HTTPFront", "Upstream", "ChunkStore",
-            "PeerExchange", "PullThrough", "OCI", "GoModule", "OCIClient", "RegistryCore", "Logging",
-            "NIOCore",
+            "FetchPlanning", "PeerExchange", "PullThrough", "OCI", "GoModule", "OCIClient", "RegistryCore",
+            "Logging", "NIOCore",
         ], compact),
     library("CopyPlacement", [], optimized),
     library(

@@ -42,6 +42,7 @@ final class ZipFetch: LayerTransfer {
     }
 
     var isRebuilding: Bool { current.withLock { $0?.fetch.isRebuilding ?? false } }
+    var savesBytes: Bool { current.withLock { $0?.fetch.savesBytes ?? false } }
 
     private var hasParent: Bool { request.sources.contains { Self.parent($0.member) != nil } }
 
@@ -58,28 +59,32 @@ final class ZipFetch: LayerTransfer {
         await current.withLock { $0.take() }?.fetch.end()
     }
 
-    func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)
-        async throws
-    {
-        guard size >= TargetLayer.smallest else { return }
+    func fill(_ ingest: Ingest, from supply: PeerSupply) async throws {
+        guard let fetch = await fetch(for: ingest, from: supply) else { return try await supply.fetchPlain() }
+        try await fetch.fill(ingest, from: supply)
+    }
+
+    /// Returns nil if the zip cannot be rebuilt.
+    private func fetch(for ingest: Ingest, from supply: PeerSupply) async -> LayerFetch? {
+        let (size, isRemote) = (supply.size, supply.body.remoteHolder != nil)
+        guard size >= (isRemote ? TargetLayer.smallest : TargetLayer.smallLimit) else { return nil }
         let bases = await ZipBases.find(for: zip, in: context.store)
-        guard !bases.isEmpty else { return }
+        guard !bases.isEmpty else { return nil }
         let parent = request.sources.first.flatMap { Self.parent($0.member) }
-        var digest = digest
+        var digest = supply.body.metadata.digest
         // The peer is still downloading the zip.
-        if digest == nil, ingest.presentCount == 0, let parent {
+        if digest == nil, isRemote, ingest.presentCount == 0, let parent {
             switch try? await describe(at: parent) {
             case .stored(let found, size, _, _): digest = found
             case .zip(let response): response.body.cancel()
             default: break
             }
         }
-        guard let digest else { return }
+        guard let digest else { return nil }
         let source = parent.map {
             ZipSource(parent: $0, digest: digest, isPrivate: request.access == .private)
         }
-        try await fetch(digest, size: size, isPrivate: !isPublic, bases, from: source)
-            .fill(ingest, digest: digest, size: size, isPublic: isPublic, from: peer)
+        return await fetch(digest, size: size, isPrivate: !supply.isPublic, bases, from: source)
     }
 
     fileprivate func open(_ parent: UpstreamSource, from offset: Int64, validator: String?)

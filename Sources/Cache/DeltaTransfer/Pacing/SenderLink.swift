@@ -94,20 +94,22 @@ final class SenderLink: Sendable {
     }
 
     /// Returns how long a client can wait without missing its time limit, as far as the link is known.
-    func allowance(for size: Int64) -> Duration {
-        let isSlow = state.withLock { $0.verdict?.isSlow == true }
+    func allowance(for size: Int64, isSlow: Bool = false) -> Duration {
+        let isSlow = isSlow || state.withLock { $0.verdict?.isSlow == true }
         return .seconds(0.35 + (isSlow ? 0.1 * Double(size) / slowRate : 0))
     }
 
     /// Returns whether the layers in transfer may arrive noticeably sooner without deltas.
+    /// - Parameter knownRate: what the ranking of sources knows about the link, in bytes per second.
     func needsPacing(
+        knownRate: Double? = nil,
         isNearby: () async throws -> Bool,
         probe: () async throws -> (result: LinkProbe.Result, roundTrip: Double)
     ) async throws -> Bool {
         guard state.withLock({ $0.layerBytes >= Self.smallestPaced }) else { return false }
         return try await probing.withPermit {
             if let known = state.withLock({ $0.verdict }), clock.now < known.until { return !known.isSlow }
-            let wasSlow = state.withLock { $0.verdict?.isSlow == true }
+            let wasSlow = knownRate.map { $0 < slowRate } ?? state.withLock { $0.verdict?.isSlow == true }
             if state.withLock({ $0.layerBytes < Self.smallestAlwaysProbed }) {
                 if wasSlow { return false }
                 if try await isNearby() { return false }

@@ -23,8 +23,9 @@ protocol DeltaChannel: Sendable {
 extension DeltaChannel {
     /// Returns whether the layer may arrive sooner without its delta. If the probe fails, the request for the delta
     /// finds the cause, and tries the other channels.
-    func needsPacing(_ request: DeltaRequest, over link: SenderLink) async -> Bool {
+    func needsPacing(_ request: DeltaRequest, over link: SenderLink, knownRate: Double?) async -> Bool {
         let needsPacing = try? await link.needsPacing(
+            knownRate: knownRate,
             isNearby: { try await isNearby(request, clock: link.clock) },
             probe: { try await probe(request, over: link) })
         return needsPacing == true

@@ -40,6 +40,12 @@ struct DeltaPlan: Sendable {
         case abandon(WholeLayerReason)
         /// The delta has supplied all that it will, and peers send any rest.
         case filled
+        /// The transfer from peers was canceled, as when a server is much faster.
+        case outpaced
+        /// The delta is wanted from slow neighbors. Their plain bytes do not count as a whole layer.
+        case askedNeighbors
+        /// The transfer from neighbors has ended, and a source outside the zone decides anew.
+        case leftNeighbors
         case ended
     }
 
@@ -61,7 +67,9 @@ struct DeltaPlan: Sendable {
     /// Whether the layer's readers were admitted before the sender replied, and as to a public layer.
     private(set) var isServedAsPublic = false
     private(set) var plainBytes: Int64 = 0
+    private(set) var isFromNeighbors = false
     private var hasOnlyUnlikelyBases = false
+    private var isOutpaced = false
     private var isComplete = false
     private var lastDelivery: ContinuousClock.Instant
 
@@ -96,7 +104,7 @@ struct DeltaPlan: Sendable {
         case (.undecided, .declined(let reason)), (.requesting, .declined(let reason)): phase = .whole(reason)
         case (.delta, .basesChosen): hasOnlyUnlikelyBases = false
         case (_, .waitedForBases) where !isDoubtful: pacedSize = nil
-        case (_, .interrupted): pacedSize = nil
+        case (_, .interrupted) where !isDoubtful: pacedSize = nil
         case (_, .openedPlain(let isPrivate)):
             isServedAsPublic = !isPrivate
             if isServedAsPublic, phase == .delta(isPrivate: true) { return finish(counting: .failed) }
@@ -113,7 +121,12 @@ struct DeltaPlan: Sendable {
             return (reason == .failed ? [.rememberFailure] : []) + finish(counting: reason)
         case (.whole(let reason), .abandon), (.whole(let reason), .filled): return finish(counting: reason)
         case (_, .abandon(let reason)):
-            return finish(counting: isComplete ? nil : reason == .fastLink && isDoubtful ? .noBase : reason)
+            return finish(counting: isComplete ? nil : isDoubtful ? .noBase : isOutpaced ? .fastLink : reason)
+        case (_, .outpaced): isOutpaced = true
+        case (.undecided, .askedNeighbors): isFromNeighbors = true
+        case (_, .leftNeighbors) where isFromNeighbors:
+            defer { self = DeltaPlan(now: lastDelivery) }
+            return finish(counting: nil)
         case (_, .ended): return finish(counting: nil)
         default: break
         }
@@ -134,7 +147,7 @@ struct DeltaPlan: Sendable {
             case .delta: [.stopDownload]
             case .undecided, .measuring, .whole: []
             }
-        if let reason { effects.append(.count(reason)) }
+        if let reason, !isFromNeighbors { effects.append(.count(reason)) }
         phase = .whole(nil)
         return effects
     }

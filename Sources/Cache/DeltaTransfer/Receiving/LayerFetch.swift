@@ -10,10 +10,6 @@ import Upstream
 
 /// Fetches one blob as its `DeltaPlan` decides, and falls back to the blob itself from wherever the delta fails.
 actor LayerFetch: LayerTransfer {
-    /// How long an interrupted delta is retried before other peers and sources are considered.
-    private static let resumeWindow = Duration.seconds(20)
-    private static let resumeInterval = Duration.milliseconds(500)
-
     let name: LayerName
     let context: DeltaContext
     private let layerSources: [Fallback<LayerSource>]
@@ -61,6 +57,8 @@ actor LayerFetch: LayerTransfer {
     nonisolated var isRebuilding: Bool { plan.value.isRebuilding }
     nonisolated var savesBytes: Bool { isRebuilding && !isDoubtful }
     nonisolated var isDoubtful: Bool { plan.value.isDoubtful }
+    nonisolated var isPaced: Bool { plan.value.pacedSize != nil }
+    nonisolated var isUndecided: Bool { plan.value.phase == .undecided }
     private var clock: any MonotonicClock { context.clock }
 
     func end() async {
@@ -118,15 +116,17 @@ actor LayerFetch: LayerTransfer {
     }
 
     /// Starts a delta over the first channel that offers one.
+    /// - Parameter supply: the peers that send plain bytes, if the last channel leads to one of them.
     /// - Throws: if no sender could be reached. The decision is then still open.
-    private func decide(size: Int64?, from offset: Int64, isPublic: Bool, over channels: [any DeltaChannel])
-        async throws(UpstreamFailure)
-    {
+    private func decide(
+        size: Int64?, from offset: Int64, isPublic: Bool, over channels: [any DeltaChannel],
+        supply: PeerSupply? = nil
+    ) async throws(UpstreamFailure) {
         guard plan.value.phase == .undecided else { return }
         do {
             guard let target = try await target(size: size) else { return handle(.declined(nil)) }
             context.wholeLayers.begin(target, hasBase: zipBases.map { !$0.isEmpty })
-            guard let channel = channels.first else { throw WholeLayerReason.sourceHasNoDeltas }
+            guard let channel = channels.last else { throw WholeLayerReason.sourceHasNoDeltas }
             let link = context.link(to: channel.name)
             measuresLink = !target.isSmall
             // Background transfers yield to clients, so they do not count toward a client's share of the link.
@@ -140,7 +140,7 @@ actor LayerFetch: LayerTransfer {
             if offset > target.size / 2, await !context.cache.hasPartial(of: name.digest) {
                 throw WholeLayerReason.resumed
             }
-            let bases =
+            var bases =
                 if let zipBases { zipBases } else {
                     await context.affordable(
                         context.finder.bases(for: target, includesPrivate: !isPublic, searchesWidely: true),
@@ -148,13 +148,31 @@ actor LayerFetch: LayerTransfer {
                 }
             context.wholeLayers.begin(target, hasBase: bases.contains { $0.rank != .other })
             lease = context.store.lease(bases: bases.filter { $0.rank == .likely }.map(\.name.digest))
+            let mayPace =
+                !target.isSmall && (plan.value.isFromNeighbors || !context.prefersFewerBytes)
+                && (!bases.isEmpty || target.isUncompressed)
+            let hasLikelyBase = bases.contains { $0.rank == .likely }
+            if mayPace, supply != nil {
+                // A similar size is too weak a reason to leave the other holders idle, so the sender compares these.
+                for index in bases.indices
+                where bases[index].rank == .likely && bases[index].name.repository != name.repository {
+                    bases[index].rank = .other
+                }
+            }
             let found = DeltaCandidate(
                 target: target, bases: bases, settings: settings, channels: channels, earlyReply: earlyReply)
             candidate = found
-            let mayPace =
-                !target.isSmall && !context.prefersFewerBytes && (!bases.isEmpty || target.isUncompressed)
             let areUnlikely = mayPace && !target.isUncompressed && bases.allSatisfy { $0.rank == .other }
-            if mayPace, await channel.needsPacing(found.probe, over: link) {
+            let rate = supply?.linkRate
+            if let supply, areUnlikely || mayPace && supply.body.remoteHolder == nil {
+                handle(.pace(size: target.size, hasOnlyUnlikelyBases: true))
+                handle(.wantDelta)
+                // On a slow link, the plain bytes that arrive during the choice can be most of the transfer.
+                if hasLikelyBase, supply.body.remoteHolder != nil, rate ?? .infinity < link.slowRate {
+                    try? await wait(within: link.allowance(for: target.size, isSlow: true)) { !$0.isDoubtful }
+                    handle(.waitedForBases)
+                }
+            } else if mayPace, await channel.needsPacing(found.probe, over: link, knownRate: rate) {
                 handle(.pace(size: target.size, hasOnlyUnlikelyBases: areUnlikely))
             } else if areUnlikely {
                 // Plain bytes begin if the sender has not chosen bases in time.
@@ -299,59 +317,32 @@ actor LayerFetch: LayerTransfer {
             body: RebuiltBody(self, plain, range, isPrivate: isPrivate, paced: reader))
     }
 
-    func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)
-        async throws
-    {
-        guard let peers = context.peers else { return }
-        // A parent comes first, because it can fetch a base that it lacks.
-        let parent = layerSources.first?.member.channels ?? []
-        let start = clock.now
-        var offset = ingest.contiguousEnd
-        try await decide(
-            size: size, from: offset, isPublic: isPublic,
-            over: parent + [PeerDeltaChannel(peers: peers, peer: peer, clock: clock)])
-        var deadline = clock.now + Self.resumeWindow
-        var paced = pacedReader(from: offset, since: start)
-        while offset < size, isRebuilding {
-            download?.resume()
-            let next: ByteBuffer?
-            do {
-                next =
-                    if let paced { try await paced.bytes(from: offset) } else {
-                        try await bytes(from: offset)
-                    }
-            } catch {
-                guard clock.now < deadline else { throw error }
-                paced = nil
-                handle(.interrupted)
-                try await clock.sleep(for: Self.resumeInterval)
-                handle(.wantDelta)
-                try await wait { $0.phase != .requesting }
-                continue
-            }
-            guard let next else { break }
-            try await ingest.write(Array(buffer: next), at: offset)
-            offset += Int64(next.readableBytes)
-            deadline = clock.now + Self.resumeWindow
-        }
-        handle(.filled)
-        // Changing to the peers wastes the bytes in flight, so it pays only for a long rest, or after a failure.
-        guard size - offset < 128 << 20 else { return }
-        while offset < size, let next = try? await paced?.plainBytes(from: offset) {
-            try await ingest.write(Array(buffer: next), at: offset)
-            offset += Int64(next.readableBytes)
-        }
+    // MARK: with peers
+
+    func fill(_ ingest: Ingest, from supply: PeerSupply) async throws {
+        var fill = PeerFill(self, into: ingest, from: supply)
+        try await fill.run()
     }
 
-    private func pacedReader(from offset: Int64, since start: ContinuousClock.Instant) -> PacedReader? {
-        guard let range = pacedRange(from: offset), let probe = candidate?.probe,
-            let channel = candidate?.channels.first
-        else { return nil }
-        return PacedReader(self, range: range, over: context.link(to: channel.name), since: start) {
-            offset, receive in
-            try await channel.send(.layerBytes(offset..<range.upperBound), probe) {
-                try await receive(ByteBuffer(bytes: $0))
-            }
-        }
+    /// Decides on a delta for a blob that peers have, and returns the link to them.
+    func decide(for supply: PeerSupply, from offset: Int64) async throws(UpstreamFailure) -> SenderLink {
+        let isRemote = supply.body.remoteHolder != nil
+        if !isRemote { handle(.askedNeighbors) }
+        // A parent comes first, because it can fetch a base that it lacks.
+        let parent = isRemote ? layerSources.first?.member.channels ?? [] : []
+        let peer =
+            context.peers.map { [PeerDeltaChannel(peers: $0, peer: supply.holder, clock: clock)] } ?? []
+        try await decide(
+            size: supply.size, from: offset, isPublic: supply.isPublic, over: parent + peer, supply: supply)
+        return context.link(to: supply.holder.description)
+    }
+
+    /// Continues an interrupted delta.
+    func resume() { download?.resume() }
+
+    /// Leaves the rest of the blob, if there is any, to plain bytes.
+    func stopRebuilding() {
+        guard isRebuilding else { return }
+        handle(.abandon(.fastLink))
     }
 }

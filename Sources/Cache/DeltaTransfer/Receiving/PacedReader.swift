@@ -22,16 +22,14 @@ actor PacedReader {
     ///   - body: an open response with the bytes of `range`.
     init(
         _ fetch: LayerFetch, range: Range<Int64>, over link: SenderLink, since start: ContinuousClock.Instant,
-        body: (any UpstreamBody)? = nil, source: @escaping PlainStream.Source
+        body: any UpstreamBody, source: @escaping PlainStream.Source
     ) {
         self.fetch = fetch
         self.link = link
         self.start = start
         self.source = source
         pacer = Pacer(range: range, roundTrip: link.roundTrip, slowRate: link.slowRate)
-        stream = body.map { body in
-            PlainStream(from: range.lowerBound, over: link) { try await body.drain(into: $1) }
-        }
+        stream = PlainStream(from: range.lowerBound, over: link) { try await body.drain(into: $1) }
     }
 
     /// Returns the next bytes, or nil once the delta is abandoned.

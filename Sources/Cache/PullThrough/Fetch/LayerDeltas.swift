@@ -33,10 +33,8 @@ package protocol LayerTransfer: Sendable {
     /// Whether to wait until a verified download is committed, because it may be a base.
     func waitsForCommit(of name: ReferenceName, size: Int64) -> Bool
 
-    /// Writes as much of the blob as a delta supplies, when a peer in another zone has it.
-    /// - Throws: if the transfer was interrupted and should be resumed, instead of fetching the rest whole.
-    func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)
-        async throws
+    /// Completes a blob that peers have, from a delta where that is sooner, and with their plain bytes otherwise.
+    func fill(_ ingest: Ingest, from supply: PeerSupply) async throws
 
     /// Stops all work.
     func end() async

@@ -39,17 +39,21 @@ extension Transfer {
         download.note(isPrivate: request.isPrivate(nodes.metadata))
         let before = ingest.presentCount
         let download = download
-        let running = Task {
-            if let holder = nodes.remoteHolder, let size = nodes.metadata.size {
-                try ingest.setSize(size)
-                try await download.layer?.fill(
-                    ingest, digest: nodes.metadata.digest, size: size, isPublic: !download.isPrivate,
-                    from: holder)
-                if ingest.presentCount == size { return }
-            }
+        let received = { @Sendable in ingest.presentCount + download.arriving.count }
+        let fetchPlain = { @Sendable in
             try await ArrivingBytes.$current.withValue(download.arriving) {
                 try await nodes.run(into: ingest, reading: { download.lowestPosition })
             }
+        }
+        let running = Task {
+            guard let layer = download.layer, let size = nodes.metadata.size else {
+                return try await fetchPlain()
+            }
+            try ingest.setSize(size)
+            let supply = PeerSupply(
+                body: nodes, size: size, isPublic: !download.isPrivate, meter: download.coordinator.meter,
+                received: received, fetchPlain: fetchPlain)
+            try await layer.fill(ingest, from: supply)
         }
         download.state.withLock { state in
             state.whenLonely = { if download.isAbandoned(at: ingest.presentCount) { running.cancel() } }
@@ -64,7 +68,7 @@ extension Transfer {
         defer { watching.cancel() }
         let challenge = ServerChallenge(to: nodes, in: download).map { challenge in
             Task {
-                let isOutpaced = await challenge.wait { ingest.presentCount + download.arriving.count }
+                let isOutpaced = await challenge.wait(received: received)
                 if isOutpaced { running.cancel() }
                 return isOutpaced
             }
