@@ -259,6 +259,16 @@ final class ChunkIndexer: Sendable {
         }
     }
 
+    /// Returns the whole blobs that have each of these chunks. Blocks; callable on any thread.
+    func blobsHere(withChunksIn ranges: [ChunkID.Bounds]) -> [Digest] {
+        hints(or: []) { derived in try ranges.flatMap(derived.blobs(withChunkIn:)) }
+    }
+
+    /// Returns the blobs whose chunks are not listed. Blocks; callable on any thread.
+    func unlistedHere(among digests: [Digest]) -> [Digest] {
+        hints(or: digests) { derived in try digests.filter { try derived.indexingOutcome(of: $0) != .cut } }
+    }
+
     /// Returns the recipe of an indexed layer. Blocks; callable on any thread.
     func recipeHere(of digest: Digest) -> Recipe? {
         let recipe = hints(or: nil) { try $0.recipe(of: digest) }.flatMap { try? Recipe(decoding: $0) }

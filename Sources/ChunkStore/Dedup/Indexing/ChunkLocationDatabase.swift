@@ -216,6 +216,16 @@ final class ChunkLocationDatabase {
         ) { row throws(StoreError) in (try row.digest(0), row.integer(1), row.integer(2)) }
     }
 
+    /// Returns up to 32 blobs that have a chunk in a range of IDs.
+    func blobs(withChunkIn range: ChunkID.Bounds) throws -> [Digest] {
+        try connection.all(
+            """
+            SELECT digest FROM settled WHERE blob IN (
+                SELECT DISTINCT blob FROM places WHERE chunk BETWEEN ? AND ? ORDER BY blob DESC LIMIT 32)
+            """, .blob(range.first), .blob(range.last)
+        ) { row throws(StoreError) in try row.digest(0) }
+    }
+
     func recipe(of digest: Digest) throws -> [UInt8]? {
         try connection.first(
             "SELECT recipe FROM recipes JOIN settled USING (blob) WHERE digest = ?", .digest(digest)

@@ -19,7 +19,8 @@ package struct DeltaDecoder {
 
     private let header: DeltaHeader
     private let resources: DeltaResources
-    private let diffs: DiffReader
+    /// Nil for an unpacked layer, whose data frames have the bytes themselves.
+    private let diffs: DiffReader?
     private var reading = SerialStage()
     private var frames: OrderedJobs<Completed>
     private var packs: OrderedJobs<[UInt8]>
@@ -40,14 +41,18 @@ package struct DeltaDecoder {
     package init(_ header: DeltaHeader, bases: [BaseLayer], _ resources: DeltaResources) throws(DeltaError) {
         let named = header.bases.compactMap { digest in bases.first { $0.digest == digest } }
         guard named.count == header.bases.count else { throw .wrongSubject }
+        self.init(header, diffs: DiffReader(header, bases: named, resources), resources)
+    }
+
+    init(_ header: DeltaHeader, diffs: DiffReader?, _ resources: DeltaResources) {
         (self.header, hasher) = (header, DigestHasher(header.target.algorithm))
-        (diffs, self.resources) = (DiffReader(header, bases: named, resources), resources)
+        (self.diffs, self.resources) = (diffs, resources)
         (frames, packs) = (OrderedJobs(resources), OrderedJobs(resources))
         budget = 2 * GzipSource.mostGrown(header.size) + Int64(DeltaFrame.sizeLimit)
     }
 
     /// Stops the expansion of bases, which may take minutes.
-    package func cancel() { diffs.cancel() }
+    package func cancel() { diffs?.cancel() }
 
     /// Returns the next bytes of the layer, or nil at its end. If `source` throws, the call may be repeated.
     package mutating func next(from source: FrameSource) async throws -> [UInt8]? {
@@ -87,7 +92,8 @@ package struct DeltaDecoder {
                     try await resources.pool.run {
                         // The sections of one diff are in memory beside the result.
                         try resources.memory.require(length + 2 * min(length, Diff.lengthLimit))
-                        return try diffs.read(reader, limit: length)
+                        return try diffs?.read(reader, limit: length)
+                            ?? HeaderFilter.restore(Array(reader.rest), limit: length)
                     }
                 }
                 if pieces.count == 1, case .copy = pieces[0] { return .uncompressed(bytes) }

@@ -48,7 +48,7 @@ package struct DeltaEncoder: Sendable {
         }
         let inputSize = bases.reduce(target.size) { $0 + $1.blob.size }
         try resources.memory.require(Int(min(Self.startSize, 8 * inputSize)))
-        async let checksums = resources.run { try blockChecksums(isCancelled: $0) }
+        async let checksums = resources.run { try DeltaHeader.checksums(of: target, isCancelled: $0) }
         let firstWindow = format >= .v2 && effort == .normal ? 1 << 20 : effort.windowSize
         let reader = try await resources.run {
             TargetReader(
@@ -144,13 +144,5 @@ package struct DeltaEncoder: Sendable {
             }
         }
         return expanded
-    }
-
-    private func blockChecksums(isCancelled: () -> Bool) throws -> [UInt32] {
-        try stride(from: 0, to: target.size, by: DeltaHeader.blockSize).map { start in
-            if isCancelled() { throw CancellationError() }
-            let block = try target.read(start..<min(target.size, start + Int64(DeltaHeader.blockSize)))
-            return DeltaHeader.checksum(of: block[...])
-        }
     }
 }

@@ -49,11 +49,7 @@ final class WindowEncoder: Sendable {
                 writer.writeNumber(diff.length)
                 for section in diff.sections { try section.write(level: effort.level, to: &writer) }
             }
-            let packs = try step.packs.map { pieces in
-                var writer = WireWriter()
-                try pieces.write(to: &writer)
-                return DeltaFrame(.pack, writer.bytes)
-            }
+            let packs = try step.packFrames()
             return diffs.isEmpty ? packs : [DeltaFrame(.data, writer.bytes)] + packs
         }
     }
@@ -79,7 +75,7 @@ final class WindowEncoder: Sendable {
     }
 
     /// Replaces inner streams by their contents, except those that a base has or that cannot be reproduced.
-    private static func expand(_ window: InnerStreamScanner.Window, keeping known: Set<UInt64>) -> (
+    static func expand(_ window: InnerStreamScanner.Window, keeping known: Set<UInt64>) -> (
         [UInt8], [Piece]
     ) {
         var (bytes, pieces, finder) = ([UInt8](), [Piece](), RunFinder())

@@ -1,4 +1,5 @@
 import Deflate
+import Support
 
 /// Reads the target of a delta in steps that can be encoded independently.
 // Unchecked: the encoder makes one call at a time.
@@ -9,6 +10,16 @@ final class TargetReader: @unchecked Sendable {
         var packs: [[Piece]]
         /// The number of the blob's bytes that the windows so far stand for, at most.
         var covered: Int64
+        /// An estimate of the same number, which counts a piece in proportion to its input so far.
+        var estimate: Int64
+
+        func packFrames() throws -> [DeltaFrame] {
+            try packs.map { pieces in
+                var writer = WireWriter()
+                try pieces.write(to: &writer)
+                return DeltaFrame(.pack, writer.bytes)
+            }
+        }
     }
 
     private struct Waiting {
@@ -16,6 +27,7 @@ final class TargetReader: @unchecked Sendable {
         /// The end of the piece's input in the uncompressed stream, and of its output in the blob.
         let end: Int64
         let packedEnd: Int64
+        let packedStart: Int64
     }
 
     let isOpaque: Bool
@@ -57,16 +69,22 @@ final class TargetReader: @unchecked Sendable {
             packs[packs.count - 1].append(piece)
             length += piece.length
         }
-        let covered = waiting.first { $0.end >= emitted }?.packedEnd ?? unpacker.offset
+        let open = waiting.first { $0.end >= emitted }
+        let covered = open?.packedEnd ?? unpacker.offset
+        let ahead = open.map {
+            ($0.packedEnd - $0.packedStart) * ($0.end - emitted) / Int64(max(1, $0.piece.length))
+        }
         waiting.removeFirst(ready.count)
-        return Step(window: window, packs: packs, covered: covered)
+        return Step(window: window, packs: packs, covered: covered, estimate: covered - (ahead ?? 0))
     }
 
     private func read(_ isCancelled: () -> Bool) throws -> [UInt8]? {
+        let start = unpacker.offset
         guard let output = try unpacker.next(isCancelled: isCancelled) else { return nil }
         for piece in output.pieces {
             described += Int64(piece.length)
-            waiting.append(Waiting(piece: piece, end: described, packedEnd: unpacker.offset))
+            waiting.append(
+                Waiting(piece: piece, end: described, packedEnd: unpacker.offset, packedStart: start))
         }
         return output.bytes
     }

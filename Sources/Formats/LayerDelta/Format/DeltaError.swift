@@ -8,6 +8,8 @@ package enum DeltaError: Error, Equatable, CustomStringConvertible {
     case mismatch(at: Int64)
     /// The delta, or the data that it expands to, exceeds a limit of the format.
     case tooLarge
+    /// Fetching further chunks would cost more than the rest of the layer.
+    case noSaving
     case noSpace
     case noMemory
     case failed(String)
@@ -18,6 +20,7 @@ package enum DeltaError: Error, Equatable, CustomStringConvertible {
         case .wrongSubject: "the delta is for other layers than those requested"
         case .mismatch(let offset): "the rebuilt layer differs from the original at byte \(offset)"
         case .tooLarge: "the delta exceeds a size limit"
+        case .noSaving: "the missing chunks are larger than the layer itself"
         case .noSpace: "not enough free disk space for temporary files"
         case .noMemory: "not enough memory for the delta; raise the node's memory limit"
         case .failed(let reason): reason

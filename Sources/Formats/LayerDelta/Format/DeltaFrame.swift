@@ -81,6 +81,14 @@ extension DeltaHeader {
         try reader.expectEnd()
     }
 
+    /// Reads a whole blob. Blocks.
+    static func checksums(of blob: any BlobSource, isCancelled: () -> Bool) throws -> [UInt32] {
+        try stride(from: 0, to: blob.size, by: blockSize).map { start in
+            if isCancelled() { throw CancellationError() }
+            return checksum(of: try blob.read(start..<min(blob.size, start + Int64(blockSize)))[...])
+        }
+    }
+
     static func checksum(of block: ArraySlice<UInt8>) -> UInt32 {
         block.withUnsafeBytes { CRC32.update(0, $0) }
     }
