@@ -19,11 +19,12 @@ import Testing
         #expect(one.gossip.members.first { $0.node == two.id }?.roles == [.private])
         #expect(
             try await two.connections.call(.ping, of: one.id, within: .small(.seconds(5))) == .ok([1, 2, 3]))
-        let name = try ReferenceName("go/x@v1.zip")
+        // Neither gossip nor a ping counts as content.
+        #expect(one.counters.peers[two.id]?.bytesOut ?? 0 == 0)
         try await withThrowingTaskGroup(of: PeerReply.self) { group in
             for _ in 0..<16 {
                 group.addTask {
-                    try await two.connections.call(.statement(name), of: one.id, within: .small(.seconds(20)))
+                    try await two.connections.call(.layerDelta([1]), of: one.id, within: .small(.seconds(20)))
                 }
             }
             for try await reply in group { #expect(reply == .ok(big)) }

@@ -35,6 +35,14 @@ package enum PeerRequest: Hashable, Sendable {
     package static let byteLimit = 1 << 20
     static let nameByteLimit = ReferenceName.maximumByteCount
 
+    /// Whether the reply counts as content that the peer has served.
+    var isForContent: Bool {
+        switch self {
+        case .find, .bytes, .recipe, .chunks, .tunnel, .layerDelta: true
+        case .exchange, .statement, .ping, .trial, .hosting, .service: false
+        }
+    }
+
     package var encoded: [UInt8] {
         var writer = WireWriter()
         switch self {

@@ -63,7 +63,9 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
         do throws(PeerFailure) {
             let session = try await session(with: peer)
             let reply = try await call(request, over: session, within: timeout)
-            if case .ok(let bytes) = reply { counters.count(peer) { $0.bytesIn += UInt64(bytes.count) } }
+            if request.isForContent, case .ok(let bytes) = reply {
+                counters.count(peer) { $0.bytesIn += UInt64(bytes.count) }
+            }
             return reply
         } catch {
             if !Task.isCancelled { counters.count(peer) { $0.failures += 1 } }

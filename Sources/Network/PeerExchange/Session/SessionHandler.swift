@@ -271,8 +271,11 @@ final class SessionHandler: ChannelInboundHandler {
         answering += 1
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         let loop = context.eventLoop
-        Task {
+        Task { [counters] in
             let answer = await serve(request, peer)
+            if request.isForContent, case .ok(let bytes) = answer {
+                counters.count(peer.id) { $0.bytesOut += UInt64(bytes.count) }
+            }
             loop.execute {
                 // A call counts until its reply is written, so that a peer that does not read cannot pile up
                 // replies in memory.
@@ -284,9 +287,6 @@ final class SessionHandler: ChannelInboundHandler {
     }
 
     private func reply(_ reply: PeerReply, to call: UInt32, _ written: EventLoopPromise<Void>? = nil) {
-        if let peer, case .ok(let bytes) = reply {
-            counters.count(peer.id) { $0.bytesOut += UInt64(bytes.count) }
-        }
         send(reply.encoded, call: call, isReply: true, written)
     }
 
