@@ -341,7 +341,7 @@ let node: [Target] = [
             "FleetModel", "Workloads", "FeatureSettings", "Support", "Bandwidth", "HTTPFront", "Upstream",
             "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "OCI", "Access", "Routing", "StatusReport",
             "BucketStore", "ProxyFront", "NodeConfig", "NodeEnvironment", "NodeLogging", "Logging", "NIOCore",
-            "NIOPosix", "ZoneCopies",
+            "NIOPosix", "ZoneCopies", "FetchPlanning",
         ], compact),
     library(
         "NodeHealth",
@@ -365,7 +365,7 @@ let node: [Target] = [
             "OCI", "GoModule",
             "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "RegistryCore", "HostedLog",
             "Retention", "Replication", "Hosting", "ProxyFront", "NodeConfig", "Selectors", "NodeLogging",
-            "NodeCluster", "NIOCore",
+            "NodeCluster", "NIOCore", "FetchPlanning", "PeerExchange", "BucketStore",
         ], compact),
 ]
 
@@ -391,7 +391,7 @@ let topLevel: [Target] = [
             "FleetUpgrade", "PeerExchange",
             "HeadOfficeChart",
             "HeadOfficeSetup",
-            "SiteClients",
+            "SiteClients", "FetchPlanning",
             "ContainerdConfig", "ContentAdmin", "FleetModel", "FleetHeadOffice", "Workloads", "Support",
             "Holds", "Prefetch", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
             "NodeEnvironment",

@@ -1,8 +1,13 @@
 import Certificates
+import FetchPlanning
 import FleetHeadOffice
+import Gossip
 import HostedLog
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import PeerExchange
+import PullThrough
 import Replication
 import StatusUI
 import Support
@@ -11,6 +16,10 @@ extension PageSources {
     init(_ configuration: NodeConfiguration, _ persistent: PersistentComponents, _ fleet: FleetComponents) {
         self.init()
         registryHost = configuration.registryHosts.first
+        zone = persistent.cluster?.gossip.credentials.zone.text
+        responseTime = { [meter = persistent.coordinator.meter] in
+            meter.estimate(ofServer: $0, .upstream).roundTrip
+        }
         rolloutHistory = { [service = fleet.service] in service.history(of: $0) }
         keyPin = {
             guard configuration.tls == nil else { return nil }

@@ -9,6 +9,10 @@ package struct PageSources: Sendable {
     package var pushTime: @Sendable (_ repository: String, _ reference: String) -> Int64? = { _, _ in nil }
     /// The DNS name and port of the hosted registry.
     package var registryHost: String?
+    /// The node's zone, if it is in a cluster.
+    package var zone: String?
+    /// Returns the time until a parent or an upstream began its last response for a layer or a zip.
+    package var responseTime: @Sendable (_ server: String) -> Duration? = { _ in nil }
 
     package init() {}
 }

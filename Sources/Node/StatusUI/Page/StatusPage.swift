@@ -16,6 +16,7 @@ struct StatusPage {
         var keyPin: String?
         var fleet = FleetStatus()
         var order = Table.Order()
+        var cluster: ClusterMap?
     }
 
     let report: NodeStatusReport
@@ -51,6 +52,7 @@ struct StatusPage {
             \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
             \(Markup.section("Services", checks))\
             \(Markup.section("Copies", survival))\
+            \(Markup.section("Cluster", extras.cluster.map { ClusterDrawing(map: $0).html } ?? ""))\
             \(Markup.section("Nodes", peers))\
             <div class="cards">\(traffic)\(store)</div>
             \(Markup.section("Hosted content", hosted))\

@@ -84,7 +84,10 @@ struct StatusPageResponder: Responder {
         let extras = StatusPage.Extras(
             history: history, cached: await cached?.overview(of: "", limit: Self.few, for: viewer),
             now: now, address: request.ownAddress, keyPin: isDirect ? await sources.keyPin() : nil,
-            fleet: viewer.view(of: fleet()), order: Table.Order(fields))
+            fleet: viewer.view(of: fleet()), order: Table.Order(fields),
+            cluster: sources.zone.flatMap {
+                ClusterMap(report, zone: $0, showsZone: viewer.isLoggedIn, responseTime: sources.responseTime)
+            })
         return StatusPage(report, extras).page
     }
 
