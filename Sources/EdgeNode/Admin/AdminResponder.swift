@@ -17,6 +17,7 @@ package struct AdminResponder: Responder {
     private let token: [UInt8]
     private let audit: any AuditLog
     private let cluster: (any ClusterAdministration)?
+    private let peers: PeersReport?
     private let backup: BackupResponder?
     private let runners: RunnerService?
     private let reload: Reload
@@ -29,14 +30,15 @@ package struct AdminResponder: Responder {
     /// - Parameter cluster: nil if the node is not in a cluster.
     package init(
         administration: any StoreAdministration, token: String, audit: any AuditLog,
-        cluster: (any ClusterAdministration)? = nil, backup: BackupResponder? = nil,
+        cluster: (any ClusterAdministration)? = nil, peers: PeersReport? = nil,
+        backup: BackupResponder? = nil,
         runners: RunnerService? = nil, reload: @escaping Reload = { ReloadReport() }
     ) {
         self.reload = reload
         self.backup = backup
         self.runners = runners
         self.administration = administration
-        self.cluster = cluster
+        (self.cluster, self.peers) = (cluster, peers)
         self.token = Array("Bearer \(token)".utf8)
         self.audit = audit
     }
@@ -91,7 +93,7 @@ package struct AdminResponder: Responder {
         [
             .result(AdminProtocol.reload) { _ in try await reload() },
             .result(AdminProtocol.runner) { try await runners?.handle($0) },
-            .result(AdminProtocol.peers) { _ in cluster?.report },
+            .result(AdminProtocol.peers) { _ in await peers?.summary() },
             .result(AdminProtocol.probePeers) { _ in await cluster?.tryPeers() ?? [] },
             .result(AdminProtocol.applyRevocations) { _ in
                 try cluster?.reloadRevocations()

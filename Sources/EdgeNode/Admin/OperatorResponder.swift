@@ -13,7 +13,7 @@ struct OperatorResponder: Responder {
     static let peersPath = "/api/v1/peers"
 
     let administration: LocalAdministration
-    let cluster: (any ClusterAdministration)?
+    let peers: PeersReport?
     let access: AccessRules
     let audit: any AuditLog
 
@@ -38,7 +38,7 @@ struct OperatorResponder: Responder {
                 let viewer = try await StatusViewer(request, access)
                 try viewer.admission.demand(.operator, "for pins and peers", request)
                 guard isRead else { return try await change(request) }
-                guard isPins else { return try .json(AdminProtocol.peers.line(cluster?.report)) }
+                guard isPins else { return try .json(AdminProtocol.peers.line(await peers?.summary())) }
                 return try .json(AdminProtocol.encode(await pins(visibleTo: viewer)))
             } catch let denial as AccessDenial {
                 return .text(denial.status, denial.reason, headers: denial.headers)

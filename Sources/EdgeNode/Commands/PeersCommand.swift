@@ -8,8 +8,11 @@ import Support
 struct PeersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "peers",
-        abstract: "List cluster members with their latency, content and traffic.",
+        abstract: "List cluster members and the measured speed of each source.",
         discussion: """
+            The second table has the reachable members, the bucket, the parent and the upstreams, in the order \
+            in which the node would ask them for a layer that they all have.
+
             EXAMPLES
               edgenode peers
               edgenode peers --json
@@ -63,13 +66,20 @@ struct PeersCommand: AsyncParsableCommand {
             rows.append([
                 peer.name ?? "-", short(peer.node), peer.address, peer.zone,
                 peer.state + (peer.penalizedFor == nil ? "" : " (penalized)"),
-                peer.roundTrip.map { "\($0.formatted(decimals: 1)) ms" } ?? "-", "\(peer.holds)",
+                peer.roundTrip.map(SourceText.milliseconds) ?? "-", "\(peer.holds)",
                 ByteSize.rounded(Int64(clamping: peer.bytesIn)),
                 ByteSize.rounded(Int64(clamping: peer.bytesOut)),
                 peer.roles.joined(separator: ","),
             ])
         }
-        var lines = TextTable.lines(rows)
+        var lines: [String]
+        if let sources = report.sources {
+            // The round trips are in the table of sources.
+            for index in rows.indices { rows[index].remove(at: 5) }
+            lines = TextTable.lines(rows) + [""] + SourceText.table(sources)
+        } else {
+            lines = TextTable.lines(rows)
+        }
         for peer in report.peers {
             if let what = peer.penalizedFor { lines.append("\(short(peer.node)) is penalized: \(what)") }
             if peer.gossipOverTCP == true {

@@ -12,8 +12,9 @@ struct WhyCommand: AsyncParsableCommand {
         commandName: "why",
         abstract: "Show the cache state, origin and access of an image or module.",
         discussion: """
-            If the node is running, also shows who has access, which upstreams are used, and why recent \
-            requests failed.
+            If the node is running, also shows who has access, which sources sent each layer or zip and why, \
+            and why recent requests failed. For content that is not cached, shows the order in which the node \
+            would ask its sources.
 
             EXAMPLES
               edgenode why nginx:1.27
@@ -75,6 +76,7 @@ enum ExplanationText {
         let nodes = account.holders + (own.map { [$0] } ?? [])
         add("cached on", nodes.isEmpty ? nil : nodes.joined(separator: ", "))
         add("partly on", account.partialHolders?.joined(separator: ", "))
+        for (head, lines) in (account.fetches ?? []).map(SourceText.lines) { list(head, lines) }
         list(
             "not served",
             account.failures.prefix(5).map { failure in

@@ -295,6 +295,7 @@ final class NodeComponents: Sendable {
                 AdminResponder(
                     administration: try serving.withLock { $0 }.administration(fleet),
                     token: persistent.commandSecret, audit: persistent.audit, cluster: persistent.cluster,
+                    peers: serving.withLock { $0 }.peersReport,
                     backup: BackupResponder(
                         LocalBackupNode(persistent.hosting, pins: fleet.pins, audit: persistent.audit)),
                     runners: fleet.service.site.runners, reload: reload

@@ -239,6 +239,15 @@ struct ServingComponents: Sendable {
         _ = await (images, hosting, deltas)
     }
 
+    /// Nil if the node is not in a cluster.
+    var peersReport: PeersReport? {
+        persistent.cluster.map {
+            PeersReport(
+                cluster: $0, configuration: configuration, pool: upstreams.pool,
+                hasBucket: persistent.coordinator.hasSecondTier)
+        }
+    }
+
     func pinStore(_ fleet: FleetComponents) -> LocalAdministration {
         LocalAdministration(persistent.hosting, pins: fleet.pins) {
             throw CommandFailure(.software, "this route neither imports nor exports")
@@ -283,7 +292,7 @@ struct ServingComponents: Sendable {
         others += ClientConfigResponder.routes(clientOffer, access: access, observer: fleet.clients)
         others += ContentsResponder.routes(contents, access: access)
         let operators = OperatorResponder(
-            administration: pins, cluster: persistent.cluster, access: access, audit: persistent.audit)
+            administration: pins, peers: peersReport, access: access, audit: persistent.audit)
         others += operators.routes
         others += FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch]
         others += NewMachineGate.guarding(contentRoutes, fleet.service.site)

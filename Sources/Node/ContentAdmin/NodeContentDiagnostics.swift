@@ -60,6 +60,25 @@ package struct NodeContentDiagnostics: ContentDiagnostics {
         case .module(let path): await complete(&account, path, version: nil)
         case .version(let module): await complete(&account, module.path, version: module.version)
         }
+        account.fetches = await fetches(of: subject, account, holders: nodes.complete)
+    }
+
+    /// Returns nil for content that the node does not fetch, such as hosted content.
+    private func fetches(of subject: ContentTarget, _ account: ContentExplanation, holders: [NodeID]) async
+        -> [FetchExplanation]?
+    {
+        guard !account.sources.isEmpty, account.denial == nil || account.complete else { return nil }
+        let explainer = FetchExplainer(
+            catalog: SourceCatalog(
+                meter: coordinator.meter, cluster: cluster, parents: configuration.parents),
+            coordinator: coordinator, cluster: cluster, upstreams: account.sources.map(\.name))
+        switch subject {
+        case .repository, .module: return nil
+        case .version(let module): return await explainer.zip(of: module, modules.sources)
+        case .manifest(let repository, _):
+            let digest = account.digest.flatMap { try? Digest(parsing: $0) }
+            return await explainer.layers(of: digest, in: repository, holders: holders)
+        }
     }
 
     private func complete(

@@ -89,7 +89,7 @@ package struct StoreContents: ContentsAccess {
         await knowledge?.complete(&account, subject)
         if account.digest == nil, let time = hosting.content.deletionTime(of: subject) {
             // Peers go on advertising deleted content for a while.
-            (account.holders, account.partialHolders) = ([], nil)
+            (account.holders, account.partialHolders, account.fetches) = ([], nil, nil)
             if await viewer?.sees(subject.resource, isPrivate: true) ?? true { account.deleted = time }
         }
         if viewer?.seesMessages == false {

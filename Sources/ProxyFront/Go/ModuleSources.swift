@@ -82,7 +82,7 @@ package struct ModuleSources: Sendable {
     ///
     /// Any peer may supply a file that a checksum database or a pin can verify. Otherwise only a trusted neighbor
     /// may, and this node pins the checksum of that copy.
-    func peerRequest(for resource: GoResource) async -> ContentRequest? {
+    package func peerRequest(for resource: GoResource) async -> ContentRequest? {
         guard let peers = coordinator.peers, resource.isImmutable else { return nil }
         let subject = ContentRequest.Subject.reference(resource.name)
         if check.hasDatabase(resource.module) { return ContentRequest(subject) }

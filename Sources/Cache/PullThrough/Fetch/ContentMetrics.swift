@@ -10,6 +10,9 @@ public final class ContentMetrics: MetricGroup {
         "edgenode_early_ranges_total", "Ranges served before the whole object was verified.")
     public let mismatches = Counter(
         "edgenode_mismatches_total", "Objects discarded because of a digest or checksum mismatch.")
+    public let outpaced = Counter(
+        "edgenode_peers_outpaced_total",
+        "Downloads for which the bucket, a parent or an upstream replaced much slower peers.")
     public let readAhead = Counter(
         "edgenode_read_ahead_bytes_total",
         "Bytes of module files and layers fetched before a client's request.")

@@ -29,7 +29,12 @@ extension Download {
 
     /// Changes the record of this download's sources, which `edgenode why` shows.
     func changeChoice(_ change: (inout SourceMeter.Choice) -> Void) {
-        if let subject = request.peers?.ask.subject { coordinator.meter.changeChoice(for: subject, change) }
+        coordinator.meter.changeChoice(for: subject, change)
+    }
+
+    /// The key of that record.
+    var subject: ContentRequest.Subject {
+        request.peers?.ask.subject ?? request.expected.map { .blob($0) } ?? .reference(request.name)
     }
 }
 

@@ -31,6 +31,8 @@ package final class Download: Sendable {
         var otherNames: [ReferenceName] = []
         /// Whether new readers are rejected.
         var isClosed = false
+        /// Whether a server has been preferred to peers that have the body.
+        var isOutpaced = false
         /// False once the body is known to be public.
         var isPrivate = true
         var ingest: Ingest?
@@ -138,7 +140,7 @@ package final class Download: Sendable {
                 head.fulfil(.success(.cached(reference, object)))
                 return
             }
-            if let subject = request.peers?.ask.subject { coordinator.meter.forgetChoice(for: subject) }
+            coordinator.meter.forgetChoice(for: subject)
             await waitForBases()
             let feed = VerifierFeed(request.verifier(), expected: request.expected)
             let remains = await remains(feed)
@@ -178,6 +180,11 @@ package final class Download: Sendable {
     /// Passes the outcome of the last step to the plan and returns the next step.
     func next(_ event: PullPlan.Event) -> PullPlan.Step {
         let (step, progress) = state.withLock { state in
+            switch event {
+            case .outpaced, .passedOver:
+                if !exchange(&state.isOutpaced, with: true) { coordinator.metrics.outpaced.add() }
+            default: break
+            }
             let now = ContinuousClock.now
             let step = state.plan.next(event, isWanted: state.isWanted(now), now: now)
             // Under the same lock, so that a new reader either wakes the transfer or finds the download

@@ -62,6 +62,8 @@ public final class FetchCoordinator: Sendable {
         self.logger = logger
     }
 
+    package var hasSecondTier: Bool { secondTier != nil }
+
     /// The result of opening a body.
     package enum Opened: Sendable {
         case cached(Reference, StoredObject)

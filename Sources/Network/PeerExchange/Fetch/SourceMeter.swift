@@ -10,14 +10,39 @@ package final class SourceMeter: Sendable {
     package struct Choice: Sendable {
         package let at = ContinuousClock.now
         /// The bytes for which the sources were ranked.
-        package var size: Int64
+        package var size: Int64 = 0
+        /// False if no peers were considered.
+        package var isRanked = false
         /// The best sources in order, as they were estimated at the time.
-        package var ranking: [SourceEstimate]
-        package var savesBytes: Bool
+        package var ranking: [SourceEstimate] = []
+        package var savesBytes = false
+        package var isMetered = false
         /// The peers that turned out to be too slow, and the server that replaced them, as measured then.
         package var outpaced: (peers: SourceEstimate, by: SourceEstimate)?
         /// The bytes that each source has sent.
         package var served: [SourceID: Int64] = [:]
+        /// Set if the body was rebuilt from less than its bytes.
+        package var reduction: Reduction?
+
+        /// The sources and the bytes that have crossed their links, the largest share first.
+        package var senders: [(source: SourceID, bytes: Int64)] {
+            // The bytes that a server has served include the output of its delta.
+            served.merging(reduction?.received ?? [:]) { $1 }.filter { $0.value > 0 }
+                .map { (source: $0.key, bytes: $0.value) }.sorted { $0.bytes > $1.bytes }
+        }
+    }
+
+    /// A transfer of a delta or of missing chunks.
+    package struct Reduction: Sendable {
+        package enum Method: String, Sendable { case delta, chunks }
+
+        package var method: Method
+        /// The bytes that have crossed the link from each source.
+        package var received: [SourceID: Int64]
+
+        package init(_ method: Method, received: [SourceID: Int64]) {
+            (self.method, self.received) = (method, received)
+        }
     }
 
     /// An outstanding request, which counts as busy time of its source until it is released.
@@ -59,9 +84,11 @@ package final class SourceMeter: Sendable {
 
     package func configure(isMetered: Bool) { self.isMetered.store(isMetered, ordering: .relaxed) }
 
+    package var isLinkMetered: Bool { isMetered.load(ordering: .relaxed) }
+
     /// The ranking under the current settings.
     package var ranking: SourceRanking {
-        SourceRanking(savesBytes: isMetered.load(ordering: .relaxed) || bandwidth?.rate ?? 0 > 0)
+        SourceRanking(savesBytes: isLinkMetered || bandwidth?.rate ?? 0 > 0)
     }
 
     // MARK: measurements
@@ -121,20 +148,19 @@ package final class SourceMeter: Sendable {
 
     /// Records the ranking with which the transfer of a body begins or resumes.
     package func noteRanking(_ ranked: [SourceEstimate], of subject: ContentRequest.Subject, size: Int64) {
-        var choice = Choice(
-            size: size, ranking: Array(ranked.prefix(Self.rankingLimit)), savesBytes: ranking.savesBytes)
-        choices.withLock { choices in
-            if let earlier = choices.value(for: subject, now: .now) {
-                (choice.outpaced, choice.served) = (earlier.outpaced, earlier.served)
-            }
-            choices.set(choice, for: subject, until: .now + .seconds(7 * 86_400))
+        let (savesBytes, isMetered) = (ranking.savesBytes, isLinkMetered)
+        // The servers stay, because a setting may be the reason why they were not asked.
+        let kept = ranked.enumerated().filter { $0 < Self.rankingLimit || $1.id.node == nil }.map(\.element)
+        changeChoice(for: subject) { choice in
+            (choice.isRanked, choice.size, choice.ranking) = (true, size, kept)
+            (choice.savesBytes, choice.isMetered) = (savesBytes, isMetered)
         }
     }
 
-    /// Changes the choice for a body, if there is one.
+    /// Changes the choice for a body, or begins one.
     package func changeChoice(for subject: ContentRequest.Subject, _ change: (inout Choice) -> Void) {
         choices.withLock { choices in
-            guard var choice = choices.value(for: subject, now: .now) else { return }
+            var choice = choices.value(for: subject, now: .now) ?? Choice()
             change(&choice)
             choices.set(choice, for: subject, until: choice.at + .seconds(7 * 86_400))
         }

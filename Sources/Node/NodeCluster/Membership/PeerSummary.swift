@@ -21,6 +21,8 @@ package struct PeerSummary: Codable, Sendable {
     package var roundTrip: Double?
     /// The throughput in bytes per second.
     var throughput: Double?
+    /// The seconds since the throughput was measured.
+    var throughputAge: Double?
     package var holds: Int
     /// The content bytes received from the peer.
     package var bytesIn: UInt64
@@ -39,7 +41,7 @@ package struct PeerSummary: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case node, name, address, zone, roles, trust, state, software, roundTrip, throughput
-        case holds, bytesIn, bytesOut, failures
+        case throughputAge, holds, bytesIn, bytesOut, failures
         case penalizedFor = "blamedFor"
         case expiresInDays, silence, gossipOverTCP, keyPlaces
     }
@@ -47,7 +49,6 @@ package struct PeerSummary: Codable, Sendable {
 
 /// The operations that commands request from a node in a cluster.
 package protocol ClusterAdministration: Sendable {
-    var report: ClusterSummary { get }
     /// Applies the revocation list in the data directory and passes it on to peers.
     func reloadRevocations() throws
     /// Rotates the root key and the secret, and returns the lines to show.
@@ -78,6 +79,9 @@ package struct ClusterSummary: Codable, Sendable {
     var datagramBytesIn: UInt64
     var datagramBytesOut: UInt64
     package var peers: [PeerSummary]
+    /// The reachable members and the servers, in the order in which the node would ask them for a typical layer.
+    /// Nil in the report of release 0.5.0 and earlier.
+    package var sources: [SourceSummary]?
     /// The nodes that recently made contact but are not members.
     package var refused: [Refused]?
     /// The nodes that do not accept this node as a member.
@@ -110,7 +114,7 @@ extension ClusterSummary {
 }
 
 extension ClusterRuntime: ClusterAdministration {
-    package var report: ClusterSummary {
+    var report: ClusterSummary {
         let peers = network.counters.peers
         let counters = gossip.counters
         let credentials = gossip.credentials
@@ -127,13 +131,15 @@ extension ClusterRuntime: ClusterAdministration {
             peers: expectedMembers.sorted { ($0.zone, $0.node.description) < ($1.zone, $1.node.description) }
                 .map { view in
                     let moved = peers[view.node] ?? ExchangeCounters.Peer()
+                    let measurement = network.meter.measurement(of: .member(view.node))
                     return PeerSummary(
                         node: "\(view.node)", name: view.name, address: "\(view.endpoint)",
                         zone: view.zone.text,
                         roles: view.roles.names, trust: trust[view.node]?.rawValue,
                         state: view.state.rawValue, software: view.software,
                         roundTrip: view.roundTrip.map { $0 / .milliseconds(1) },
-                        throughput: network.meter.measurement(of: .member(view.node))?.rate,
+                        throughput: measurement?.rate,
+                        throughputAge: measurement.map { $0.age / .seconds(1) },
                         holds: view.inventoryCount, bytesIn: moved.bytesIn, bytesOut: moved.bytesOut,
                         failures: moved.failures, penalizedFor: moved.lastBadData,
                         expiresInDays: view.expires.map {

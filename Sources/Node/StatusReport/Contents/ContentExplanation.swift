@@ -50,6 +50,8 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
     package var denial: String?
     /// The upstreams from which the content is fetched.
     package var sources: [Source] = []
+    /// The sources of each layer, or of a module's zip. Nil for other content.
+    package var fetches: [FetchExplanation]?
     /// The peers that have the content.
     package var holders: [String] = []
     /// The peers that have only a part of the content, or another version of a tag. Nil if there are none.
@@ -70,7 +72,7 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
         case name, complete
         case cached = "held"
         case digest, bytes, platforms, origin, fetched, checked, proof, pins, holds, audience
-        case denial, sources, holders, node, failures, deleted
+        case denial, sources, fetches, holders, node, failures, deleted
         case partialHolders = "partial_holders"
         case `private`
         case heldCount = "held_count"
