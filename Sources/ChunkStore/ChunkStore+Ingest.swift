@@ -18,9 +18,8 @@ extension ChunkStore {
     public func beginIngest(
         expected: Digest? = nil, size: Int64? = nil, observer: (any PrefixObserver)? = nil
     ) async throws -> Ingest {
-        let (id, old) = try ingests.registry.withLock { registry throws(StoreError) in
-            (try registry.takeID(), expected.flatMap { registry.parked.removeValue(forKey: $0) })
-        }
+        let id = try ingests.registry.withLock { registry throws(StoreError) in try registry.takeID() }
+        let old = expected.flatMap(ingests.takeParked)
         var memory: OpenFile?
         if let size, size <= Int64(min(environment.configuration.smallObjectLimit, Ingest.inMemoryLimit)),
             old == nil
@@ -66,9 +65,7 @@ extension ChunkStore {
     public func parkedIngest(
         expected: Digest, observer: (any PrefixObserver)? = nil
     ) async throws -> Ingest? {
-        guard let parked = ingests.registry.withLock({ $0.parked.removeValue(forKey: expected) }) else {
-            return nil
-        }
+        guard let parked = ingests.takeParked(expected) else { return nil }
         let file = try await environment.pool.run {
             try storing { () throws(FileError) in
                 try self.environment.files.open(self.environment.layout.partial(parked.id), .readWrite)
@@ -82,7 +79,8 @@ extension ChunkStore {
         state.hasMap = true
         let catchUp = state.takeCatchUp()
         let ingest = Ingest(
-            id: parked.id, file: file, expected: expected, state: state, observer: observer, ingests: ingests)
+            id: parked.id, file: file, expected: expected, state: state, offer: parked.offer, observer: observer,
+            ingests: ingests)
         ingests.registry.withLock { $0.running[parked.id] = IngestRegistry.Weak(ingest: ingest) }
         if let catchUp { ingest.hashFromDisk(catchUp) }
         return ingest

@@ -249,11 +249,13 @@ struct StoreOpener {
                 {
                     registry.parked[parked.expected] = parked
                 } else {
-                    try discard([layout.partialMap(id), layout.partial(id)])
+                    try discard([layout.partialMap(id), layout.partialOffer(id), layout.partial(id)])
                 }
             } else if let id = StoreLayout.number(in: name, suffix: ".map") {
                 registry.nextID = max(registry.nextID, id + 1)
                 if try files.size(at: layout.partial(id)) == nil { try discard([layout.partialMap(id)]) }
+            } else if let id = StoreLayout.number(in: name, suffix: ".offer") {
+                if try files.size(at: layout.partial(id)) == nil { try discard([layout.partialOffer(id)]) }
             }
         }
         return registry
@@ -267,7 +269,18 @@ struct StoreOpener {
         guard contents.present.end <= size, contents.present.count >= Ingest.smallestKept else { return nil }
         return ParkedPartial(
             id: id, expected: contents.expected, size: contents.size, present: contents.present,
-            reserved: contents.present.count)
+            reserved: contents.present.count, offer: try? recoverOffer(id, of: contents))
+    }
+
+    private func recoverOffer(_ id: Int64, of partial: PartialMap.Contents) throws -> PartialOffer? {
+        let path = layout.partialOffer(id)
+        guard let size = partial.size, let length = try files.size(at: path) else { return nil }
+        let bytes = try files.read(0..<min(length, 64 << 20), of: files.open(path, .read))
+        if let offer = PartialOffer.decode(bytes, of: partial.expected, size: size), !offer.isEmpty {
+            return offer
+        }
+        try discard([path])
+        return nil
     }
 
     private func discard(_ paths: [String]) throws {

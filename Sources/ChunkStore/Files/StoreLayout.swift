@@ -38,6 +38,7 @@ package struct StoreLayout: Sendable {
     package func pack(_ id: Int64) -> String { packs + "/" + Self.name(id) + ".pack" }
     package func partial(_ id: Int64) -> String { ingest + "/" + Self.name(id) + ".part" }
     package func partialMap(_ id: Int64) -> String { ingest + "/" + Self.name(id) + ".map" }
+    package func partialOffer(_ id: Int64) -> String { ingest + "/" + Self.name(id) + ".offer" }
 
     /// Parses blob file names as digests, ignoring invalid names.
     static func digests(_ algorithm: DigestAlgorithm, named names: [String]) -> [Digest] {

@@ -126,6 +126,7 @@ extension Ingest {
         let (blobWriter, file, id) = (blobWriter, file, id)
         await keeping.drained()
         let hasMap = state.withLock { $0.hasMap }
+        let hasOffer = offerLog.withLock { $0.offer != nil }
         try await environment.pool.run { try self.synchronize() }
         state.withLock { $0.isDurable = true }
         ingests.openBlobs.note(digest, file)
@@ -159,6 +160,7 @@ extension Ingest {
                     try stage.connection.setReference(reference, blob: blob, now: stage.now)
                 }
                 if hasMap { stage.unlinkAfterCommit(stage.layout.partialMap(id), size: 0) }
+                if hasOffer { stage.unlinkAfterCommit(stage.layout.partialOffer(id), size: 0) }
                 return object
             },
             visible: { object in
@@ -172,14 +174,16 @@ extension Ingest {
     /// expected digest or with fewer than `smallestKept` bytes is abandoned instead.
     public func park() async {
         guard let (present, size, reserved) = release(StoreError.released) else { return }
-        await writing.drained()
+        let offer = await finishOffer()
         await hashing.drained()
         guard !isInMemory, let expected, present.count >= Self.smallestKept, await save(present, size: size)
         else {
             return await discard(reserved)
         }
         ingests.park(
-            ParkedPartial(id: id, expected: expected, size: size, present: present, reserved: reserved))
+            ParkedPartial(
+                id: id, expected: expected, size: size, present: present, reserved: reserved,
+                offer: offer?.isEmpty == false ? offer : nil))
         ingests.forget(self)
     }
 

@@ -19,6 +19,8 @@ public final class Ingest: Sendable {
     let state: Mutex<IngestState>
     /// The hash state of the contiguous prefix, and the number of bytes hashed.
     let hashed: Mutex<(hasher: DigestHasher, count: Int64)>
+    /// Changes only on the `writing` queue.
+    let offerLog: Mutex<OfferLog>
     let writing: SerialQueue
     let hashing: SerialQueue
     /// Serializes saving and discarding the partial.
@@ -35,7 +37,7 @@ public final class Ingest: Sendable {
 
     init(
         id: Int64, file: OpenFile, isInMemory: Bool = false, expected: Digest?, state: IngestState,
-        observer: (any PrefixObserver)?, ingests: IngestManager
+        offer: PartialOffer? = nil, observer: (any PrefixObserver)?, ingests: IngestManager
     ) {
         self.id = id
         self.file = file
@@ -46,6 +48,7 @@ public final class Ingest: Sendable {
         self.ingests = ingests
         self.state = Mutex(state)
         hashed = Mutex((hasher: DigestHasher(expected?.algorithm ?? .sha256), count: 0))
+        offerLog = Mutex(OfferLog(offer, at: ingests.environment.layout.partialOffer(id), in: files))
         let workers = isInMemory ? nil : ingests.environment.workers
         writing = SerialQueue(on: workers)
         hashing = SerialQueue(on: observer?.isQuick ?? true ? workers : ingests.environment.workers)
@@ -160,9 +163,9 @@ public final class Ingest: Sendable {
                     for run in plan.runs {
                         try bytes.withBytes { raw in
                             let part = Int(run.lowerBound - offset)..<Int(run.upperBound - offset)
-                            try self.files.write(
-                                UnsafeRawBufferPointer(rebasing: raw[part]), to: self.file, at: run.lowerBound
-                            )
+                            let written = UnsafeRawBufferPointer(rebasing: raw[part])
+                            try self.files.write(written, to: self.file, at: run.lowerBound)
+                            self.offerLog.withLock { $0.record(written, at: run.lowerBound) }
                         }
                     }
                     self.wrote(plan.runs)

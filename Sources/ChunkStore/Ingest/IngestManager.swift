@@ -49,14 +49,42 @@ final class IngestManager: Sendable {
             }
             return registry.parked.updateValue(partial, forKey: partial.expected)
         }
+        if (partial.offer ?? needless?.offer) != nil { blobWriter.events.send(.offerChanged(partial.expected)) }
         if let needless {
             environment.pool.submit { self.discardPartial(needless.id, reserved: needless.reserved) }
         }
     }
 
+    /// Removes and returns the parked partial of a digest. Its files stay.
+    func takeParked(_ expected: Digest) -> ParkedPartial? {
+        let partial = registry.withLock { $0.parked.removeValue(forKey: expected) }
+        if partial?.offer != nil { blobWriter.events.send(.offerChanged(expected)) }
+        return partial
+    }
+
+    /// Removes a damaged block from a partial that is still parked, so that it is neither offered nor resumed.
+    func removeBlock(at offset: Int64, of partial: ParkedPartial) {
+        let removed: Int64? = registry.withLock { registry in
+            guard var parked = registry.parked[partial.expected], parked.id == partial.id else { return nil }
+            let (block, before) = (PresenceMap([PartialOffer.block(at: offset)]), parked.present.count)
+            parked.present = PresenceMap(parked.present.ranges.flatMap(block.missing))
+            parked.reserved -= before - parked.present.count
+            parked.offer?.removeBlock(at: offset)
+            if parked.offer?.isEmpty == true { parked.offer = nil }
+            registry.parked[partial.expected] = parked
+            return before - parked.present.count
+        }
+        guard let removed else { return }
+        blobWriter.space.add(-removed)
+        blobWriter.events.send(.offerChanged(partial.expected))
+        environment.logger.warning(
+            "the partial download of \(partial.expected) is damaged at byte \(offset); that part is not offered to peers"
+        )
+    }
+
     /// Deletes the parked partial of a digest, unless it has been resumed.
     func discardParked(_ expected: Digest) async throws {
-        guard let partial = registry.withLock({ $0.parked.removeValue(forKey: expected) }) else { return }
+        guard let partial = takeParked(expected) else { return }
         try await environment.pool.run { self.discardPartial(partial.id, reserved: partial.reserved) }
     }
 
@@ -70,11 +98,12 @@ final class IngestManager: Sendable {
         for digest in cached { try await discardParked(digest) }
     }
 
-    /// Deletes a partial and its map. Blocks.
+    /// Deletes a partial, its map and its offer. Blocks.
     func discardPartial(_ id: Int64, reserved: Int64) {
         // Delete the map first: a partial without a map is discarded at the next start, and a map alone is
         // meaningless.
-        for path in [environment.layout.partialMap(id), environment.layout.partial(id)] {
+        let layout = environment.layout
+        for path in [layout.partialMap(id), layout.partialOffer(id), layout.partial(id)] {
             do throws(FileError) { try environment.files.unlink(path) } catch  where error.isNotFound {
                 continue
             } catch {

@@ -5,9 +5,11 @@ struct ParkedPartial: Sendable {
     let id: Int64
     let expected: Digest
     let size: Int64?
-    let present: PresenceMap
+    var present: PresenceMap
     /// The bytes reserved in the store's space account.
-    let reserved: Int64
+    var reserved: Int64
+    /// The bytes that peers may read; nil if there are none.
+    var offer: PartialOffer?
 }
 
 /// The running ingests and the parked partials of a store.

@@ -6,7 +6,7 @@ package struct PresenceMap: Sendable, Equatable {
     /// The total length of all ranges.
     package private(set) var count: Int64 = 0
 
-    package init() {}
+    package init(_ ranges: [Range<Int64>] = []) { for range in ranges { insert(range) } }
 
     /// The end of the last range.
     package var end: Int64 { ranges.last?.upperBound ?? 0 }

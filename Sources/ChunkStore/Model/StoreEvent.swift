@@ -20,6 +20,8 @@ public enum StoreEvent: Sendable, Equatable {
     case named([Reference])
     /// These names were removed, with or without their blobs.
     case unnamed([ReferenceName])
+    /// The offer of a parked partial may have appeared or ended.
+    case offerChanged(Digest)
     /// Something that an operator should see.
     case alarm(String)
 }

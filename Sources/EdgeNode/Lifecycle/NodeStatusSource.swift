@@ -87,7 +87,7 @@ final class NodeStatusSource: StatusSource {
             case .deduplicated: metrics.deduplicated.add()
             case .irreproducible(_, let reason): metrics.irreproducible.add(reason)
             case .alarm(let text): logger.critical("\(text)")
-            case .published, .removed, .rehydrated, .packRewritten, .named, .unnamed: break
+            case .published, .removed, .rehydrated, .packRewritten, .named, .unnamed, .offerChanged: break
             }
         }
     }

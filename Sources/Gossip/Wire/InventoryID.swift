@@ -16,6 +16,11 @@ public struct InventoryID: Hashable, Comparable, Sendable, CustomStringConvertib
         rawValue = secret.keyedNumber(Self.domain, [[2], Array(name.text.utf8)])
     }
 
+    /// Identifies an unfinished download of a blob, which is not a copy of it.
+    package init(partial digest: Digest, secret: ClusterSecret) {
+        rawValue = secret.keyedNumber(Self.domain, [[3, digest.algorithm == .sha256 ? 1 : 2], digest.bytes])
+    }
+
     private static let domain = "edgenode inventory v1"
 
     public static func < (left: InventoryID, right: InventoryID) -> Bool { left.rawValue < right.rawValue }

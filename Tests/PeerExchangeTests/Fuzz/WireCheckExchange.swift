@@ -29,6 +29,14 @@ extension WireCheck {
             try WireViolation.check(
                 (try? StatementRequest(parsing: request.encoded)) == request, "\(request) changes")
         }
+        if let request = try? PartialRequest(parsing: bytes) {
+            try WireViolation.check(
+                (try? PartialRequest(parsing: request.encoded)) == request, "\(request) changes")
+        }
+        if let offered = try? PartialRanges(parsing: bytes) {
+            try WireViolation.check(
+                offered.ranges.reduce(0) { $0 + $1.count } <= offered.size, "\(offered) exceeds its size")
+        }
         if let name = try? ReferenceName("oci/registry.example/app:1"),
             let statement = try? NameStatement(parsing: bytes, about: name)
         {

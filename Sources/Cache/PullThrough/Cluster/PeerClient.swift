@@ -52,6 +52,9 @@ package protocol PeerClient: Sendable {
     /// Returns a body that a specific peer has in full, which gossip may not have announced yet.
     func body(_ ask: ContentRequest, at peer: PeerName) async -> (any PeerBody)?
 
+    /// Returns the neighbors that offer a part of a blob from an unfinished download.
+    func partials(of ask: ContentRequest) async -> [PartialTransfer]
+
     /// The other members, whether or not they are reachable.
     var members: [PeerMember] { get }
 
@@ -79,6 +82,7 @@ extension PeerClient {
     {}
     package func trusts(_ peer: PeerName) -> Bool { false }
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> { [] }
+    package func partials(of ask: ContentRequest) async -> [PartialTransfer] { [] }
     package var own: PeerName? { nil }
     package var members: [PeerMember] { [] }
     package func body(_ ask: ContentRequest, at peer: PeerName) async -> (any PeerBody)? { nil }

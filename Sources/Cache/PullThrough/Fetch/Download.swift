@@ -77,6 +77,7 @@ package final class Download: Sendable {
     let relayed = OneShot<Void>()
     let state: Mutex<State>
     let contributors = BodyContributors()
+    let partials = NeighborPartials()
     /// The download's flow in the bandwidth limiter. It has client priority while a client is reading.
     let flow: Flow
     /// The bytes received from peers that are not verified yet.
@@ -233,6 +234,7 @@ package final class Download: Sendable {
     /// Aborts all readers. The bytes are discarded, unless they belong to a digest-named body that can be
     /// resumed.
     private func fail(_ failure: FetchFailure) async {
+        if case .mismatch = failure { await partials.reject(of: self) }
         // The download that completes the body will check these parts.
         if let expected = request.expected {
             coordinator.suspectParts.note(contributors.parts + arriving.drainSuspected(), of: expected)
@@ -279,7 +281,14 @@ package final class Download: Sendable {
     /// private, even for current readers: those without access to private content get no more of it.
     func note(isPrivate: Bool) {
         guard isPrivate, request.access == nil else { return }
-        state.withLock { $0.isPrivate = true }
+        if !state.withLock({ exchange(&$0.isPrivate, with: true) }) { offerBytes() }
+    }
+
+    /// Lets neighbors read the next bytes if the download is parked, with the current visibility.
+    func offerBytes() {
+        guard request.peers != nil, coordinator.peers != nil, !request.isStated else { return }
+        let (ingest, isPrivate) = state.withLock { ($0.ingest, $0.isPrivate) }
+        ingest?.offer(as: PartialOffer.Label(request.name, isPrivate ? .private : .public))
     }
 
     // MARK: readers

@@ -30,6 +30,8 @@ public final class FetchCoordinator: Sendable {
     package let unstored = UnstoredContent()
     /// The bodies for which peers sent bad data that was relayed. No copy can be stored to replace it.
     let badlyRelayed = Mutex(ExpiringCache<ReferenceName, Void>(limit: 256))
+    /// The blobs that failed verification with bytes from neighbors' unfinished downloads.
+    let wrongPartials = Mutex(ExpiringCache<Digest, Void>(limit: 256))
     private let answerLocks = (0..<64).map { _ in AsyncMutex() }
     private let downloads = Mutex<[DownloadKey: Download]>([:])
     /// The digests of finished downloads that peers knew only by their transfer ID.
@@ -108,6 +110,9 @@ public final class FetchCoordinator: Sendable {
                     // The whole body is withheld until it is verified. Wait here, so that a failure yields an
                     // error status instead of an aborted response.
                     _ = try await subscription.download.proven.value().get()
+                }
+                if await subscription.download.failsWithPartials() {
+                    return await open(request, firstByte: firstByte, count: count)
                 }
                 head.isPrivate = subscription.download.isPrivate
                 return .success(.streaming(head, subscription, joined: joined))

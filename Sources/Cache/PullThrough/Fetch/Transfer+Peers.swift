@@ -23,6 +23,7 @@ extension Transfer {
         switch choice {
         case .peers(let body, let lease) where request.admits(body.metadata):
             (nodes, trafficSource, self.lease) = (body, body.peer.origin, lease)
+            if body.remoteHolder != nil { _ = await download.partials.find(for: download, having: ingest) }
             return .offered(size: body.metadata.size, digest: body.metadata.digest, isLeased: lease != nil)
         case .peers(_, let lease):
             self.lease = lease
@@ -41,6 +42,10 @@ extension Transfer {
         let download = download
         let received = { @Sendable in ingest.presentCount + download.arriving.count }
         let fetchPlain = { @Sendable in
+            if nodes.remoteHolder != nil {
+                await download.partials.copy(into: ingest, for: download, before: nodes.estimate)
+                if ingest.presentCount == ingest.size { return }
+            }
             try await ArrivingBytes.$current.withValue(download.arriving) {
                 try await nodes.run(into: ingest, reading: { download.lowestPosition })
             }

@@ -17,6 +17,8 @@ extension Transfer {
         if let received = ReceivedParts(of: download, ingest, before: attempt) {
             if let rest = await received.pieceRemainder() { return await open(rest, at: source) }
             gapEnd = received.gapEnd
+            // One byte shows that the source serves this client and accepts ranges. The neighbors' bytes follow it.
+            if await download.partials.find(for: download, having: ingest) { gapEnd = attempt.from + 1 }
         }
         let asked = ContinuousClock.now
         do throws(UpstreamFailure) {
@@ -105,7 +107,12 @@ extension Transfer {
             if let pending, offset + Int64(pending.readableBytes) > range.upperBound {
                 throw .tooLong(upstream: trafficSource.text, limit: range.upperBound)
             }
-            if pending == nil, offset == gapEnd { return .filledGap(present: present(from: offset)) }
+            if pending == nil, offset == gapEnd {
+                if relay == nil, let ingest, download.layer?.savesBytes != true {
+                    await download.partials.copy(into: ingest, for: download)
+                }
+                return .filledGap(present: present(from: offset))
+            }
             if pending == nil, let total, offset < total {
                 throw .cutShort(upstream: trafficSource.text, received: offset, expected: total)
             }

@@ -29,6 +29,7 @@ extension Transfer {
         download.state.withLock { [ingest] state in
             (state.ingest, state.isPrivate) = (ingest, isPrivate)
         }
+        download.offerBytes()
         let head = BodyHead(total: total, source: trafficSource, isPrivate: isPrivate)
         download.head.fulfil(.success(.streaming(head)))
     }

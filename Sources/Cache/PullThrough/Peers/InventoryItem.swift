@@ -9,6 +9,8 @@ package enum InventoryItem: Hashable, Sendable {
     case reference(ReferenceName)
     /// A mutable name with one particular digest, as a fingerprint of both.
     case target(UInt64)
+    /// A parked download of a blob.
+    case partial(Digest)
 
     /// Returns the item that shows that a node can serve this very reference, or nil if it is not shared.
     /// Releases up to 0.5.0 announce it only for immutable names.
@@ -26,6 +28,7 @@ package enum InventoryItem: Hashable, Sendable {
     package func id(secret: ClusterSecret) -> InventoryID {
         switch self {
         case .blob(let digest): InventoryID(blob: digest, secret: secret)
+        case .partial(let digest): InventoryID(partial: digest, secret: secret)
         case .reference(let name): InventoryID(reference: name, secret: secret)
         case .target(let fingerprint):
             (try? ReferenceName("target/\(fingerprint)")).map { InventoryID(reference: $0, secret: secret) }

@@ -115,6 +115,10 @@ package final class NetworkPeerClient: PeerClient {
         return body(transfer, at: node)
     }
 
+    package func partials(of request: ContentRequest) async -> [PartialTransfer] {
+        await network.partials(of: request)
+    }
+
     package var members: [PeerMember] {
         let own = network.gossip.credentials
         // A node leaves whenever it stops cleanly, and it still has its replicas then.

@@ -49,7 +49,20 @@ package final class PeerInventory: Sendable {
         store.observe { [weak self] event in self?.note(event) }
         if !hasNeighbors.value { await scan(isDetailed: false) }
         guard (try? await hasNeighbors.wait { $0 }) != nil else { return }
+        for digest in store.offeredPartials { announce(partial: digest) }
         await scan(isDetailed: true)
+    }
+
+    /// Announces or withdraws a parked download. Only neighbors use it.
+    private func announce(partial digest: Digest) {
+        // The offer is read under the lock, because the events of two threads may arrive in either order.
+        state.withLock { _ in
+            if store.offer(ofPartial: digest) == nil {
+                hold([], [.partial(digest)])
+            } else if hasNeighbors.value {
+                hold([.partial(digest)], [])
+            }
+        }
     }
 
     private func scan(isDetailed: Bool) async {
@@ -84,6 +97,7 @@ package final class PeerInventory: Sendable {
                 if !items.isEmpty { hold([], items) }
             }
         case .evicted(let digest, _), .removed(let digest, _, _): hold([], [.blob(digest)])
+        case .offerChanged(let digest): announce(partial: digest)
         case .published, .damaged, .deduplicated, .rehydrated, .irreproducible, .packRewritten, .alarm: break
         }
     }

@@ -15,16 +15,16 @@ package final class StoreContent: LocalContent {
     package typealias DeltaHandler =
         @Sendable (_ request: [UInt8], PeerIdentity, any LocalContent) async -> PeerReply
 
-    private static let privacy =
+    static let privacy =
         "the content is private, and the requesting node's certificate lacks the cluster role private"
 
-    private let store: ChunkStore
+    let store: ChunkStore
     private let coordinator: FetchCoordinator
-    private let names: SharedNames
+    let names: SharedNames
     private let tunnelServer: TunnelServer?
     private let hostingHandler: HostingHandler?
     private let deltaHandler: DeltaHandler?
-    private let logger: Logger
+    let logger: Logger
     private let made: SynthesizedResponses
     /// The IDs of downloads without a digest that were served to peers. The peers' transfers continue under
     /// the same key once the bytes are cached.

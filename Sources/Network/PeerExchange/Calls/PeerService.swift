@@ -11,4 +11,6 @@ package enum PeerService: UInt8, Hashable, Sendable {
     case eviction = 19
     /// Logins that a member has verified.
     case logins = 20
+    /// The bytes of parked downloads.
+    case partials = 23
 }

@@ -6,6 +6,9 @@ package protocol LocalContent: Sendable {
     /// Looks up content for a peer, applying the access rules.
     func find(_ ask: ContentRequest, for peer: PeerIdentity) async -> FindResult
 
+    /// Answers a request about a parked download, applying the access rules.
+    func partial(_ request: PartialRequest, for peer: PeerIdentity) async throws -> PeerReply
+
     /// Returns the last result that this node's own upstream returned for a mutable name, never one learned
     /// from peers.
     func statement(for name: ReferenceName, for peer: PeerIdentity) async -> Reference?
@@ -26,6 +29,10 @@ package protocol LocalContent: Sendable {
 }
 
 extension LocalContent {
+    package func partial(_ request: PartialRequest, for peer: PeerIdentity) async throws -> PeerReply {
+        .unsupported
+    }
+
     package func statements(_ request: StatementRequest, for peer: PeerIdentity, isNeighbor: Bool) async
         -> PeerReply
     { .unsupported }

@@ -77,6 +77,13 @@ package final class ContentServer: Sendable {
             case .service(.statements, let bytes):
                 guard let request = try StatementRequest(parsing: bytes) else { return .unsupported }
                 return await content.statements(request, for: peer, isNeighbor: peer.zone == credentials.zone)
+            case .service(.partials, let bytes):
+                guard let request = try PartialRequest(parsing: bytes) else { return .unsupported }
+                return try await streaming {
+                    let reply = try await content.partial(request, for: peer)
+                    if case .ok(let bytes) = reply { await pace.waitToSend(bytes.count) }
+                    return reply
+                }
             case .service(let service, let bytes): return await services.answer(service, bytes, for: peer)
             case .statement(let name):
                 guard let reference = await content.statement(for: name, for: peer) else { return .notCached }
