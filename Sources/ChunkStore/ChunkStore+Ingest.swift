@@ -79,7 +79,8 @@ extension ChunkStore {
         state.hasMap = true
         let catchUp = state.takeCatchUp()
         let ingest = Ingest(
-            id: parked.id, file: file, expected: expected, state: state, offer: parked.offer, observer: observer,
+            id: parked.id, file: file, expected: expected, state: state, offer: parked.offer,
+            observer: observer,
             ingests: ingests)
         ingests.registry.withLock { $0.running[parked.id] = IngestRegistry.Weak(ingest: ingest) }
         if let catchUp { ingest.hashFromDisk(catchUp) }

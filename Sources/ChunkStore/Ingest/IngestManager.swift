@@ -49,7 +49,9 @@ final class IngestManager: Sendable {
             }
             return registry.parked.updateValue(partial, forKey: partial.expected)
         }
-        if (partial.offer ?? needless?.offer) != nil { blobWriter.events.send(.offerChanged(partial.expected)) }
+        if (partial.offer ?? needless?.offer) != nil {
+            blobWriter.events.send(.offerChanged(partial.expected))
+        }
         if let needless {
             environment.pool.submit { self.discardPartial(needless.id, reserved: needless.reserved) }
         }

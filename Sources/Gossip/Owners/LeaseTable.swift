@@ -4,8 +4,7 @@ package struct LeaseTable: Sendable {
     struct Entry: Sendable {
         var holder: NodeTag
         var expires: GossipTime
-        /// Members that requested the lease while it was taken; they fetch the object from the holder.
-        var followers: [(tag: NodeTag, until: GossipTime)] = []
+        var followers = Followers()
         /// When the holder was first suspected to be down, and when it was last probed.
         var suspicion: (since: GossipTime, probed: GossipTime)?
     }
@@ -28,7 +27,10 @@ package struct LeaseTable: Sendable {
     package static let limit = 65_536
     /// The maximum number of leases per holder, so that one member cannot fill the table.
     package static let holderLimit = 4_096
-    package static let followerLimit = 16
+    /// The maximum number of followers of one lease. While the table has more than `crowdLimit` leases, each takes
+    /// only the followers of one response, which bounds the table's memory.
+    package static let followerLimit = 4_096
+    package static let crowdLimit = 1_024
 
     private var entries: [InventoryID: Entry] = [:]
     /// The number of entries per holder.
@@ -83,22 +85,22 @@ package struct LeaseTable: Sendable {
     package mutating func ask(
         _ id: InventoryID, by requester: NodeTag, for span: Duration, now: GossipTime
     ) -> NodeTag {
-        if var entry = entries[id], entry.expires > now, entry.holder != requester {
-            entry.followers.removeAll { $0.tag == requester || $0.until <= now }
-            if entry.followers.count < Self.followerLimit {
-                entry.followers.append((requester, now + span + span))
-            }
-            entries[id] = entry
-            return entry.holder
+        if let holder = holder(of: id, now: now), holder != requester {
+            if entries.count > Self.crowdLimit { sweep(now: now) }
+            let limit = entries.count > Self.crowdLimit ? Followers.named : Self.followerLimit
+            if entries[id]?.followers.count ?? 0 < limit { entries[id]?.followers.add(requester) }
+            return holder
         }
         guard entries[id]?.holder == requester || hasRoom(for: id, of: requester, now: now) else {
             return requester
         }
         var entry = entries[id] ?? Entry(holder: requester, expires: now)
+        // The followers of a lease that has just expired may have bytes for the new holder.
+        if entry.expires + span <= now { entry.followers = Followers() }
         entry.holder = requester
         entry.suspicion = nil
         entry.expires = now + span
-        entry.followers.removeAll { $0.tag == requester || $0.until <= now }
+        entry.followers.remove(requester)
         put(entry, for: id)
         return requester
     }
@@ -161,10 +163,17 @@ package struct LeaseTable: Sendable {
         keep { $0.holder != holder }
     }
 
-    /// Returns the lease holder and the members that fetch from it.
-    package func fetchers(of id: InventoryID, now: GossipTime) -> [NodeTag] {
+    /// Returns the fetchers to name to a member: the lease holder, unless that is the member, and some followers.
+    /// Each second, a member gets another sample.
+    package func fetchers(
+        of id: InventoryID, for requester: NodeTag, now: GossipTime,
+        where isReachable: (NodeTag) -> Bool = { _ in true }
+    ) -> [NodeTag] {
         guard let entry = entries[id], entry.expires > now else { return [] }
-        return [entry.holder] + entry.followers.filter { $0.until > now }.map(\.tag)
+        guard entry.holder != requester else { return entry.followers.first(where: isReachable) }
+        let second = UInt64(truncatingIfNeeded: (now - GossipTime()).components.seconds)
+        let seed = mixed(requester.rawValue ^ id.rawValue) ^ second
+        return [entry.holder] + entry.followers.sources(for: requester, seed: seed, where: isReachable)
     }
 
     /// Returns the holder of the unexpired lease, for checks.

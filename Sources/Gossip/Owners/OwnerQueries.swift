@@ -188,10 +188,11 @@ package struct OwnerQueries: Sendable {
         {
             holders.insert(last, at: 0)
         }
-        let fetchers = leases.fetchers(of: id, now: cluster.now).filter { $0 != requester }
+        let fetchers = leases.fetchers(of: id, for: requester, now: cluster.now) { tag in
+            tag == own.tag || cluster.position(of: tag).map { cluster[$0].isReached } == true
+        }
         return Answer(
-            lease: lease, holders: Array(holders.prefix(GossipMessage.tagLimit)),
-            fetchers: Array(fetchers.prefix(GossipMessage.tagLimit)))
+            lease: lease, holders: Array(holders.prefix(GossipMessage.tagLimit)), fetchers: fetchers)
     }
 
     /// Notifies the other owner of a lease, so that the lease is not granted twice if one of the two owners

@@ -48,41 +48,69 @@ import Testing
 
     // MARK: who follows
 
-    @Test func listsFollowersInOrderForTwiceLeaseDuration() {
+    private func crowd(_ count: Int, in book: inout LeaseTable) -> [NodeTag] {
+        let crowd = (0..<count).map { NodeTag(rawValue: 100 + UInt64($0)) }
+        _ = book.ask(id, by: one, for: .seconds(60), now: at(0))
+        for tag in crowd { #expect(book.ask(id, by: tag, for: span, now: at(0)) == one) }
+        return crowd
+    }
+
+    @Test func namesHolderAndEarlierFollowersWhileLeaseLasts() {
         var book = LeaseTable()
-        #expect(book.fetchers(of: id, now: at(0)).isEmpty)
+        #expect(book.fetchers(of: id, for: two, now: at(0)).isEmpty)
         _ = book.ask(id, by: one, for: .seconds(60), now: at(0))
         _ = book.ask(id, by: two, for: span, now: at(0))
         _ = book.ask(id, by: three, for: span, now: at(1000))
-        #expect(book.fetchers(of: id, now: at(9999)) == [one, two, three])
-        #expect(book.fetchers(of: id, now: at(10_000)) == [one, three])
-        // Who asks again is named once, and longer.
-        _ = book.ask(id, by: three, for: span, now: at(10_500))
-        #expect(book.fetchers(of: id, now: at(20_499)) == [one, three])
-        #expect(book.fetchers(of: id, now: at(20_500)) == [one])
-        #expect(book.fetchers(of: id, now: at(60_000)).isEmpty)
+        // A follower that asks again keeps its place.
+        _ = book.ask(id, by: two, for: span, now: at(30_000))
+        #expect(book.fetchers(of: id, for: two, now: at(59_999)) == [one])
+        #expect(book.fetchers(of: id, for: three, now: at(59_999)) == [one, two])
+        #expect(book.fetchers(of: id, for: one, now: at(59_999)) == [two, three])
+        #expect(book.fetchers(of: id, for: three, now: at(60_000)).isEmpty)
     }
 
-    @Test func promotedFollowerInheritsRemainingFollowers() {
+    @Test(arguments: [(5000, true), (10_000, false)])
+    func promotedFollowerInheritsFollowersOfRecentLease(time: Int, inherits: Bool) {
         var book = LeaseTable()
         _ = book.ask(id, by: one, for: span, now: at(0))
         _ = book.ask(id, by: two, for: span, now: at(100))
         _ = book.ask(id, by: three, for: span, now: at(200))
-        #expect(book.ask(id, by: three, for: span, now: at(5000)) == three)
-        #expect(book.fetchers(of: id, now: at(5000)) == [three, two])
+        #expect(book.ask(id, by: three, for: span, now: at(time)) == three)
+        #expect(book.fetchers(of: id, for: three, now: at(time)) == (inherits ? [two] : []))
     }
 
-    @Test func limitsFollowersAndEvictsExpiredOnes() {
+    @Test func spreadsCrowdOverEarlierFollowers() {
         var book = LeaseTable()
-        _ = book.ask(id, by: one, for: .seconds(60), now: at(0))
-        let crowd = (0..<LeaseTable.followerLimit + 5).map { NodeTag(rawValue: 100 + UInt64($0)) }
-        for (number, tag) in crowd.enumerated() {
-            #expect(book.ask(id, by: tag, for: span, now: at(number)) == one)
+        let crowd = crowd(1000, in: &book)
+        var timesNamed: [NodeTag: Int] = [:]
+        for (position, tag) in crowd.enumerated() {
+            let named = book.fetchers(of: id, for: tag, now: at(0))
+            #expect(named.first == one && Set(named).count == min(position + 1, GossipMessage.tagLimit))
+            #expect(named.dropFirst().allSatisfy { $0.rawValue < tag.rawValue })
+            for source in named.dropFirst() { timesNamed[source, default: 0] += 1 }
         }
-        #expect(book.fetchers(of: id, now: at(100)) == [one] + crowd.prefix(LeaseTable.followerLimit))
-        _ = book.ask(id, by: two, for: span, now: at(10_000))
-        #expect(
-            book.fetchers(of: id, now: at(10_000)) == [one] + crowd[1..<LeaseTable.followerLimit] + [two])
+        #expect(timesNamed.values.allSatisfy { $0 <= 24 })
+    }
+
+    @Test func namesReachableFollowersInsteadOfUnreachableOnes() {
+        var book = LeaseTable()
+        let crowd = crowd(100, in: &book)
+        let named = book.fetchers(of: id, for: crowd[99], now: at(0)) { $0.rawValue < crowd[7].rawValue }
+        #expect(Set(named) == Set([one] + crowd.prefix(7)))
+    }
+
+    @Test func limitsFollowers() {
+        var book = LeaseTable()
+        let crowd = crowd(LeaseTable.followerLimit + 5, in: &book)
+        let beyond = Set(crowd.suffix(5))
+        #expect(book.fetchers(of: id, for: two, now: at(0)) { beyond.contains($0) } == [one])
+
+        var full = LeaseTable()
+        for number in 0...LeaseTable.crowdLimit {
+            _ = full.ask(InventoryID(rawValue: 1000 + UInt64(number)), by: two, for: span, now: at(0))
+        }
+        let few = self.crowd(20, in: &full)
+        #expect(Set(full.fetchers(of: id, for: few[19], now: at(0))) == Set([one] + few.prefix(7)))
     }
 
     // MARK: the end of a lease
@@ -97,7 +125,7 @@ import Testing
         book.release(id, by: one)
         #expect(book.holder(of: id, now: at(0)) == nil)
         #expect(book.ask(id, by: three, for: span, now: at(0)) == three)
-        #expect(book.fetchers(of: id, now: at(0)) == [three])
+        #expect(book.fetchers(of: id, for: one, now: at(0)) == [three])
     }
 
     @Test func dropsOnlyLeasesOfUnreachableMember() {
@@ -255,7 +283,8 @@ import Testing
                 plain.grant(id, tag, span, at(time))
                 let holder = book.ask(id, by: tag, for: span, now: at(time))
                 #expect(holder == plain.holder(id, at(time)), "seed \(seed), step \(step)")
-                #expect(book.fetchers(of: id, now: at(time)).contains(tag), "seed \(seed), step \(step)")
+                let named = book.fetchers(of: id, for: NodeTag(rawValue: 99), now: at(time))
+                #expect(named.contains(tag), "seed \(seed), step \(step)")
             case 6, 7:
                 plain.grant(id, tag, span, at(time))
                 book.note(id, holder: tag, for: span, now: at(time))
@@ -268,7 +297,7 @@ import Testing
             }
             for number in 0..<12 as Range<UInt64> {
                 let id = InventoryID(rawValue: number)
-                let fetchers = book.fetchers(of: id, now: at(time))
+                let fetchers = book.fetchers(of: id, for: NodeTag(rawValue: 99), now: at(time))
                 #expect(book.holder(of: id, now: at(time)) == plain.holder(id, at(time)), "seed \(seed)")
                 #expect(fetchers.first == plain.holder(id, at(time)), "seed \(seed)")
                 #expect(Set(fetchers).count == fetchers.count, "seed \(seed)")
