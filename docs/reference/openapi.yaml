@@ -463,7 +463,9 @@ paths:
         "200":
           description: The process responds.
           content: {text/plain: {schema: {type: string}}}
-          headers: {Edgenode-Node: {description: The first characters of the node's public key., schema: {type: string}}}
+          headers:
+            Edgenode-Node: {description: The first characters of the node's public key., schema: {type: string}}
+            Edgenode-Time: {description: The node's clock in milliseconds since 1970., schema: {type: string}}
         default: {$ref: "#/components/responses/Error"}
 
   /readyz:

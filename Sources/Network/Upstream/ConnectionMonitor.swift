@@ -1,3 +1,4 @@
+import Bandwidth
 import Glibc
 import NIOCore
 import NIOHTTP1
@@ -21,7 +22,7 @@ final class ConnectionMonitor: ChannelDuplexHandler {
     private var idleSince: NIODeadline?
     private var acknowledgmentTimer: Scheduled<Void>?
     /// The statistics that were last reported.
-    private var reported = TCPStatistics()
+    private var reported = TCPStatistics.zero
     private var isWindowClamped = false
     private var socketBufferSize: Int?
 
@@ -125,7 +126,8 @@ final class ConnectionMonitor: ChannelDuplexHandler {
             connection: ObjectIdentifier(self).hashValue, bytes: bytes,
             roundTrip: roundTrip.map { $0 / .seconds(1) }, segmentSize: current.segmentSize)
         clampWindow(
-            to: table.window(after: sample, from: server, base: current.minimumRoundTrip / .seconds(1)),
+            to: table.windows.update(
+                sample, from: server, origin: request.origin, base: current.minimumRoundTrip / .seconds(1)),
             on: channel)
     }
 

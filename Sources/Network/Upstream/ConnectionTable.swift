@@ -17,20 +17,16 @@ final class ConnectionTable: Sendable {
         /// The connections that carry a request other than a long poll.
         var busy: [ObjectIdentifier: Connection] = [:]
         var estimates: [UpstreamOrigin: LinkEstimate] = [:]
-        var windows: [SocketAddress: BackgroundWindow] = [:]
     }
-
-    /// How many seconds a background window outlives its last transfer.
-    private static let windowLifetime = 30.0
 
     /// Returns the bandwidth limit in bytes per second, or 0 if unlimited.
     let rate: @Sendable () -> Int64
+    let windows = BackgroundWindows()
     private let state = Mutex(State())
     private let link: LinkBytes
     private let parents: Set<UpstreamOrigin>
     private let connectTimeout: Duration
     private let deadTimeout: Duration
-    private let start = ContinuousClock.now
 
     init(_ configuration: HTTPUpstreamClient.Configuration) {
         rate = configuration.rate
@@ -132,21 +128,5 @@ final class ConnectionTable: Sendable {
 
     private func estimate(of origin: UpstreamOrigin) -> LinkEstimate {
         state.withLock { $0.estimates[origin] } ?? LinkEstimate()
-    }
-
-    /// Records a sample of a background transfer from `server`, and returns its receive window in bytes.
-    /// - Parameter base: The lowest round trip of the transfer's connection in seconds.
-    func window(after sample: BackgroundWindow.Sample, from server: SocketAddress, base: Double) -> Int {
-        state.withLock { state in
-            let now = (ContinuousClock.now - start) / .seconds(1)
-            func isCurrent(_ window: BackgroundWindow) -> Bool {
-                now - window.lastSample < Self.windowLifetime
-            }
-            if state.windows[server].map(isCurrent) != true {
-                state.windows = state.windows.filter { isCurrent($0.value) }
-            }
-            return state.windows[server, default: BackgroundWindow(base: base, now: now)].update(
-                sample, now: now)
-        }
     }
 }

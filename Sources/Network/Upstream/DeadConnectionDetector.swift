@@ -1,4 +1,5 @@
 import AsyncHTTPClient
+import Bandwidth
 import Glibc
 import NIOCore
 import NIOSSL

@@ -99,6 +99,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         self.group = group
         self.resolver = resolver
         self.logger = logger
+        connections.windows.setClockReader { [weak self] in await self?.readClock(of: $0) ?? .unsupported }
     }
 
     /// Returns a TLS configuration that trusts the CAs in the PEM files in addition to the system's.
@@ -119,6 +120,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
 
     /// Closes every connection.
     public func shutdown() async throws {
+        connections.windows.setClockReader(nil)
         try await direct.shutdown()
         try await proxied.shutdown()
     }
@@ -181,6 +183,21 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             logger.debug("\(url.origin) redirects to \(target.origin)")
             url = target
         }
+    }
+
+    /// Asks a server for its time. Only nodes tell it, so any other server is asked once for each window.
+    private func readClock(of origin: UpstreamOrigin) async -> BackgroundWindows.ClockReply {
+        let url = UpstreamURL(origin: origin, path: "/healthz")
+        let request = UpstreamRequest(url, limit: 0, method: .head, authorization: .none)
+        guard
+            let (response, _) = try? await send(
+                request, credentials.current, to: url, isOwn: true, deadline: .now() + .seconds(10))
+        else { return .failed }
+        discard(response)
+        guard let time = response.headers.first(name: NodeHeaders.time).flatMap({ Int64($0) }) else {
+            return (502...504).contains(response.status.code) ? .failed : .unsupported
+        }
+        return .time(Double(time) / 1000)
     }
 
     private func timeout(of request: UpstreamRequest) -> Duration {

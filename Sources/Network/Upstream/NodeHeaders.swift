@@ -6,6 +6,9 @@ package enum NodeHeaders {
     package static let contentClass = "Edgenode-Class"
     /// A prefix of the node's public key, sent in responses to health probes.
     package static let node = "Edgenode-Node"
+    /// The node's clock in milliseconds since 1970, sent in responses to health probes. Background transfers derive the
+    /// one-way delay from it.
+    package static let time = "Edgenode-Time"
     /// When a hosted tag last changed, in milliseconds since 1970, or 0 if the node has no record of it. Every change
     /// increases it, whatever the clocks say.
     package static let tagTime = "Edgenode-Tag-Time"

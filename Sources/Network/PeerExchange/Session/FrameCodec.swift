@@ -37,18 +37,25 @@ package struct FrameCodec: Sendable {
         buffer.reserveCapacity(
             minimumWritableBytes: message.readableBytes + frames
                 * (2 + Self.headByteCount + SealingKey.overhead))
-        var plaintext = allocator.buffer(capacity: Self.fragmentLimit + Self.headByteCount)
         repeat {
-            guard sending.counter < SealingKey.messageLimit else { throw .tooMany }
-            plaintext.clear()
-            let count = min(rest.readableBytes, Self.fragmentLimit)
-            let isLast = count == rest.readableBytes
-            plaintext.writeInteger(call, endianness: .little)
-            plaintext.writeInteger(UInt8((isLast ? 1 : 0) | (isReply ? 2 : 0)))
-            if var part = rest.readSlice(length: count) { plaintext.writeBuffer(&part) }
-            buffer.writeInteger(UInt16(plaintext.readableBytes + SealingKey.overhead), endianness: .little)
-            sending.seal(plaintext, to: &buffer)
+            let part = rest.readSlice(length: min(rest.readableBytes, Self.fragmentLimit)) ?? ByteBuffer()
+            let fragment = Fragment(
+                call: call, isLast: rest.readableBytes == 0, isReply: isReply, bytes: part)
+            try write(fragment, to: &buffer, allocator: allocator)
         } while rest.readableBytes > 0
+    }
+
+    /// Writes one frame. The fragment must not exceed `fragmentLimit`.
+    mutating func write(_ fragment: Fragment, to buffer: inout ByteBuffer, allocator: ByteBufferAllocator)
+        throws(Failure)
+    {
+        guard sending.counter < SealingKey.messageLimit else { throw .tooMany }
+        var plaintext = allocator.buffer(capacity: fragment.bytes.readableBytes + Self.headByteCount)
+        plaintext.writeInteger(fragment.call, endianness: .little)
+        plaintext.writeInteger(UInt8((fragment.isLast ? 1 : 0) | (fragment.isReply ? 2 : 0)))
+        plaintext.writeImmutableBuffer(fragment.bytes)
+        buffer.writeInteger(UInt16(plaintext.readableBytes + SealingKey.overhead), endianness: .little)
+        sending.seal(plaintext, to: &buffer)
     }
 
     /// Reads the next fragment from `buffer`. Returns nil if it is not complete yet.

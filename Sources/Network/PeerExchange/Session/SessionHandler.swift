@@ -30,6 +30,9 @@ final class SessionHandler: ChannelInboundHandler {
     /// When the peer last sent a large fragment of a reply to any call.
     private var lastReply = NIODeadline.uptimeNanoseconds(0)
     private var answering = 0
+    private var handshakeBytes = 0
+    /// Sends the replies if they leave the zone.
+    private var sender: YieldingSender?
     private var nextCall: UInt32 = 1
     /// The time since which the peer has sent nothing although a call is outstanding.
     private var silentSince: NIODeadline?
@@ -196,6 +199,14 @@ final class SessionHandler: ChannelInboundHandler {
         self.codec = codec
         peer = PeerIdentity(id: certifiedRecord.record.node, zone: admission.zone, roles: admission.roles)
         if case .dialler = role { met(certifiedRecord.record) } else { unproven = certifiedRecord.record }
+        // Loopback has no link to share.
+        let address = context.remoteAddress?.ipAddress ?? ""
+        let isLocal = address == context.localAddress?.ipAddress || address.hasPrefix("127.")
+        if case .listener = role, crossesZones, !isLocal {
+            sender = YieldingSender(channel: context.channel, written: handshakeBytes) { [weak self] in
+                self?.seal($0, to: &$1) ?? false
+            }
+        }
         readFrames(context)
     }
 
@@ -236,9 +247,24 @@ final class SessionHandler: ChannelInboundHandler {
         if fragment.isReply, fragment.bytes.readableBytes >= Self.largeFragmentSize { lastReply = .now() }
         do throws(MessageAssembly.TooLarge) {
             guard let whole = try assembly.add(fragment) else { return }
-            if fragment.isReply { finishCall(fragment.call, whole) } else { answerCall(fragment.call, whole) }
+            guard fragment.isReply else { return answerCall(fragment.call, whole) }
+            if fragment.call == DelayProbe.call {
+                receiveProbe(whole)
+            } else {
+                finishCall(fragment.call, whole)
+            }
         } catch {
             fail(.malformed("message too large"))
+        }
+    }
+
+    private func receiveProbe(_ bytes: ByteBuffer) {
+        guard var probe = DelayProbe(parsing: bytes) else { return }
+        if case .listener = role {
+            sender?.record(probe)
+        } else if context?.channel.isWritable == true {
+            probe.received = NIODeadline.now().uptimeNanoseconds / 1000
+            send(Array(probe.encoded.readableBytesView), call: DelayProbe.call, isReply: true)
         }
     }
 
@@ -268,6 +294,12 @@ final class SessionHandler: ChannelInboundHandler {
             return reply(.failed("\(error)"), to: call)
         }
         keepIfTunnel(request)
+        if case .tunnel = request { sender?.servesChild = true }
+        let isUrgent =
+            switch request {
+            case .exchange, .find, .statement: true
+            default: false
+            }
         answering += 1
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         let loop = context.eventLoop
@@ -281,13 +313,35 @@ final class SessionHandler: ChannelInboundHandler {
                 // replies in memory.
                 let written = loop.makePromise(of: Void.self)
                 written.futureResult.whenComplete { _ in bound.value.answering -= 1 }
-                bound.value.reply(answer, to: call, written)
+                bound.value.reply(answer, to: call, isUrgent: isUrgent, written)
             }
         }
     }
 
-    private func reply(_ reply: PeerReply, to call: UInt32, _ written: EventLoopPromise<Void>? = nil) {
-        send(reply.encoded, call: call, isReply: true, written)
+    private func reply(
+        _ reply: PeerReply, to call: UInt32, isUrgent: Bool = false, _ written: EventLoopPromise<Void>? = nil
+    ) {
+        guard let sender, failure == nil else {
+            return send(reply.encoded, call: call, isReply: true, written)
+        }
+        touch()
+        sender.send(ByteBuffer(bytes: reply.encoded), call: call, isUrgent: isUrgent, written: written)
+    }
+
+    private func seal(_ fragment: FrameCodec.Fragment, to buffer: inout ByteBuffer) -> Bool {
+        guard let context, failure == nil else { return false }
+        let before = buffer.readableBytes
+        do throws(FrameCodec.Failure) {
+            try codec?.write(fragment, to: &buffer, allocator: context.channel.allocator)
+        } catch {
+            // The sender is in the middle of a write, so it must not be closed from here.
+            context.eventLoop.assumeIsolated().execute {
+                self.fail(.closed("the peer connection reached the message limit of its key"))
+            }
+            return false
+        }
+        counters.sentToOtherZone(buffer.readableBytes - before)
+        return true
     }
 
     private func send(
@@ -322,6 +376,7 @@ final class SessionHandler: ChannelInboundHandler {
     }
 
     private func write(_ bytes: [UInt8]) {
+        handshakeBytes += bytes.count
         context?.writeAndFlush(NIOAny(ByteBuffer(bytes: bytes)), promise: nil)
     }
 
@@ -337,7 +392,7 @@ final class SessionHandler: ChannelInboundHandler {
             return promise.fail(failure ?? .closed("handshake incomplete"))
         }
         let call = nextCall
-        nextCall &+= 1
+        nextCall = nextCall == .max ? 1 : nextCall + 1
         let now = NIODeadline.now()
         calls[call] = PendingCall(ticket: ticket, promise: promise, begun: now, timeout: timeout)
         silentSince = silentSince ?? now
@@ -418,6 +473,7 @@ final class SessionHandler: ChannelInboundHandler {
         handshakeTimer?.cancel()
         idleTimer?.cancel()
         ready.fail(failure)
+        sender?.close(failure)
         let waiting = calls
         calls = [:]
         for call in waiting.values {

@@ -4,6 +4,8 @@ import HTTPFront
 import StatusReport
 import Upstream
 
+import struct FoundationEssentials.Date
+
 /// The responders for information about the node itself. `StatusViewer` decides which names and messages a
 /// caller sees. Health and readiness are public, because monitoring systems have no credentials.
 public enum StatusResponders {
@@ -75,8 +77,9 @@ struct HealthResponder: Responder {
     }
 
     func respond(to request: Request) -> Answer {
-        request.readOnlyRefusal
-            ?? .now(.text(.ok, "alive", headers: headers))
+        var headers = headers
+        headers.add(NodeHeaders.time, "\(Int64(Date.now.timeIntervalSince1970 * 1000))")
+        return request.readOnlyRefusal ?? .now(.text(.ok, "alive", headers: headers))
     }
 }
 

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Upstream
+@testable import Bandwidth
 
 @Suite struct BackgroundWindowTests {
     /// A fluid model of one bottleneck. Bytes beyond the bandwidth-delay product wait in its queue.
@@ -18,7 +18,7 @@ import Testing
             capacity = bits / 8
             self.base = base
             shares = Array(repeating: 14480, count: connections)
-            window = BackgroundWindow(base: base, now: 0)
+            window = BackgroundWindow(.receiving, base: base, now: 0)
         }
 
         /// Returns the share of the capacity that was used, and the highest delay.

@@ -1,0 +1,256 @@
+/// The window of a transfer that yields. It keeps the queue in the slowest router short, so that the transfer uses
+/// an idle link fully but gives way to other traffic in its own direction. This is the idea of LEDBAT (RFC 6817).
+/// A receiver applies it to its receive window, as in RFC 9840, and a sender to its unacknowledged bytes. It is a
+/// pure value, and all times are in seconds.
+///
+/// The *base* is the round trip with empty queues. A queue in the transfer's direction lengthens both the round trip
+/// and the one-way delay, so the smaller of the two excesses is the *delay*. The round trip comes from the kernel and
+/// is immune to a busy CPU, and the one-way delay is immune to a queue in the other direction.
+///
+/// A window of `rate * (roundTrip - delay + target)` bytes makes the delay equal to the target on a saturated link.
+/// The window is therefore computed from the measured rate once per *round*, which lasts at least one round trip.
+package struct BackgroundWindow: Sendable {
+    /// How far a transfer gives way.
+    package struct Policy: Sendable {
+        /// The delay above which the window shrinks. It grows until the delay is one and a half times as long.
+        var target: Double
+        /// How long a base must remain unreached before a longer one replaces it.
+        var baseLifetime: Double
+        /// The part of its best rate that the transfer keeps.
+        var minimumShare: Double
+        /// The lowest window of a connection in segments, and its lowest rate in bytes per second. Less would stall on
+        /// delayed acknowledgments, or look like silence to the receiver.
+        var minimumSegments: Double
+        var minimumRate: Double
+
+        /// For downloads that no client waits for.
+        package static let receiving = Policy(
+            target: 0.04, baseLifetime: 0, minimumShare: 0, minimumSegments: 2, minimumRate: 1000)
+        /// For replies to another zone, for which a client may be waiting.
+        package static let sending = Policy(
+            target: 0.025, baseLifetime: 60, minimumShare: 0.125, minimumSegments: 4, minimumRate: 4000)
+    }
+
+    /// The measurements of one connection after it has made progress.
+    package struct Sample: Sendable {
+        var connection: Int
+        /// The bytes delivered since the connection's previous sample.
+        var bytes: Int
+        /// The current round trip, or nil if it is not known.
+        var roundTrip: Double?
+        /// The connection's largest segment in bytes.
+        var segmentSize: Int
+
+        package init(connection: Int = 0, bytes: Int, roundTrip: Double?, segmentSize: Int) {
+            (self.connection, self.bytes) = (connection, bytes)
+            (self.roundTrip, self.segmentSize) = (roundTrip, segmentSize)
+        }
+    }
+
+    private struct Round {
+        let start: Double
+        var bytes = 0
+        var samples = 0
+        /// The lowest round trip, which filters out jitter and pauses of the sender.
+        var roundTrip = Double.infinity
+        var connections: Set<Int> = []
+    }
+
+    private struct Drain {
+        /// The bases at its start.
+        let previousBase: Double
+        let previousForward: Double?
+        var rounds = 0
+        var readings = 0
+        /// The lowest values since it has taken effect.
+        var roundTrip = Double.infinity
+        var forward = Double.infinity
+        var reverseQueue = Double.infinity
+    }
+
+    private enum Phase {
+        /// No queue has been seen yet, and the window grows faster than a sender's slow start.
+        case starting
+        case steady
+        /// The window is held below the link's capacity to measure the base again.
+        case draining(Drain)
+    }
+
+    /// The base is measured again at multiples of this time, because a route may have become longer. All
+    /// windows of the node drain together, so that none mistakes the queue of another for its base.
+    static let drainInterval = 20.0
+    /// The largest window that TCP can advertise.
+    package static let maximum = 1 << 30
+
+    private let policy: Policy
+    private var base: Double
+    /// When the link was last seen without a queue.
+    private var lastEmpty: Double
+    private var oneWay: OneWayDelay?
+    private var lastSample: Double
+    /// The latest known round trip, and that of the last round without its delay.
+    private var roundTrip: Double
+    private var emptyRoundTrip: Double
+    private var window = 16384.0
+    private var phase = Phase.starting
+    private var round: Round
+    /// The rates of the latest rounds in bytes per second. The highest counts, because a loss delays delivery.
+    private var rates: [Double] = []
+    /// The highest rate that has lasted for several rounds. It decays with every drain interval.
+    private var bestRate = 0.0
+    private var roundsWithoutQueue = 0
+    /// The consecutive rounds whose round trip was longer than this window would make it, and when the last run ended.
+    private var foreignRounds = 0
+    private var lastForeignDelay = -Double.infinity
+    private var connections = 1
+    private var lastDrain: Int
+
+    /// - Parameter base: The lowest round trip that the first connection has seen.
+    package init(_ policy: Policy, base: Double, now: Double) {
+        self.policy = policy
+        self.base = base
+        (roundTrip, emptyRoundTrip) = (base, base)
+        (lastSample, lastEmpty) = (now, now)
+        round = Round(start: now)
+        lastDrain = Int(now / Self.drainInterval)
+    }
+
+    /// Returns whether the link has been unused for so long that a new window must replace this one.
+    package func isExpired(now: Double) -> Bool { now - lastSample >= 30 }
+
+    /// Returns the time between readings of the remote clock, for callers to whom each costs a request. Returns nil
+    /// while there is no sign of other traffic.
+    package func readingInterval(now: Double) -> Double? {
+        guard now - lastForeignDelay < Self.drainInterval, now - lastSample < 2 else { return nil }
+        if case .draining = phase { return 0.2 }
+        return min(max(32768 / max(rates.max() ?? 0, 1), 0.2), 2)
+    }
+
+    /// Records a reading of the remote clock.
+    package mutating func record(_ reading: OneWayDelay.Reading, now: Double) {
+        guard oneWay != nil else {
+            oneWay = OneWayDelay(reading, now: now)
+            // The first reading includes this transfer's own queue, unless it has only just begun.
+            if case .starting = phase { return }
+            return beginDrain()
+        }
+        oneWay?.record(reading, now: now)
+        guard case .draining(var drain) = phase, drain.rounds > 0 else { return }
+        drain.readings += 1
+        drain.forward = min(drain.forward, reading.forward)
+        drain.reverseQueue = min(drain.reverseQueue, oneWay?.queues(now: now)?.reverse ?? 0)
+        phase = .draining(drain)
+    }
+
+    /// Records a sample and returns the window of its connection in bytes.
+    package mutating func update(_ sample: Sample, now: Double) -> Int {
+        roundTrip = sample.roundTrip ?? roundTrip
+        if now - lastSample > max(2 * roundTrip, 0.5) {
+            // A pause says nothing about the link's rate.
+            round = Round(start: now)
+        } else {
+            round.bytes += sample.bytes
+        }
+        lastSample = now
+        round.connections.insert(sample.connection)
+        connections = max(connections, round.connections.count)
+        base = min(base, roundTrip)
+        if case .starting = phase, delay(at: roundTrip, now: now) <= policy.target {
+            window += 2 * Double(sample.bytes)
+        }
+        let minimum = max(policy.minimumSegments * Double(sample.segmentSize), policy.minimumRate * roundTrip)
+        if sample.roundTrip != nil {
+            round.samples += 1
+            round.roundTrip = min(round.roundTrip, roundTrip)
+            if round.samples >= 4, now - round.start >= max(round.roundTrip, 0.1) {
+                endRound(minimum: minimum, now: now)
+            }
+        }
+        var total = window
+        if case .draining = phase { total *= 0.75 * emptyRoundTrip / (emptyRoundTrip + policy.target) }
+        return Int(min(max(minimum, total / Double(connections)), Double(Self.maximum)))
+    }
+
+    private func delay(at roundTrip: Double, now: Double) -> Double {
+        min(roundTrip - base, oneWay?.queues(now: now)?.forward ?? .infinity)
+    }
+
+    private mutating func endRound(minimum: Double, now: Double) {
+        let rate = Double(round.bytes) / (now - round.start)
+        connections = round.connections.count
+        if case .draining(let drain) = phase {
+            // TCP cannot retract a window, so a smaller one takes effect only after a while.
+            let isInEffect = rate * round.roundTrip <= 1.5 * max(window, Double(connections) * minimum)
+            if isInEffect { advance(drain, now: now) }
+        } else {
+            rates = rates.suffix(2) + [rate]
+            if rates.count == 3 { bestRate = max(bestRate, rates.min() ?? 0) }
+            resize(rate: rates.max() ?? rate, now: now)
+            noteForeignDelay(rate: rates.max() ?? rate, now: now)
+            drainIfDue(now: now)
+        }
+        round = Round(start: now)
+    }
+
+    private mutating func resize(rate: Double, now: Double) {
+        let (target, delay) = (policy.target, delay(at: round.roundTrip, now: now))
+        emptyRoundTrip = round.roundTrip - delay
+        let fitting = rate * (emptyRoundTrip + target)
+        roundsWithoutQueue = delay < target / 3 ? roundsWithoutQueue + 1 : 0
+        if roundsWithoutQueue > 0 { lastEmpty = now }
+        guard delay <= target else {
+            // The first round includes the wait for the response.
+            guard rates.count > 1 else { return }
+            window = max(min(window, fitting), policy.minimumShare * bestRate * round.roundTrip)
+            phase = .steady
+            return
+        }
+        // Only a link that stays free of a queue gets fast growth, and room to recover from losses.
+        if roundsWithoutQueue > 4 { window = max(window, min(1.25 * window, 4 * fitting)) }
+        window = max(window, rate * (emptyRoundTrip + 1.5 * target))
+    }
+
+    /// Looks for a delay that shrinking the window does not remove, or that costs rate.
+    private mutating func noteForeignDelay(rate: Double, now: Double) {
+        let excess = round.roundTrip - base
+        let isForeign = excess > 2 * policy.target || excess > policy.target && rate < 0.8 * bestRate
+        // On a thin link, the smallest window alone causes such a delay.
+        foreignRounds = isForeign && max(rate, bestRate) > 32768 ? foreignRounds + 1 : 0
+        if foreignRounds >= 2 { lastForeignDelay = now }
+    }
+
+    private mutating func beginDrain() {
+        phase = .draining(Drain(previousBase: base, previousForward: oneWay?.base.forward))
+    }
+
+    private mutating func advance(_ drain: Drain, now: Double) {
+        var drain = drain
+        drain.rounds += 1
+        drain.roundTrip = min(drain.roundTrip, round.roundTrip)
+        phase = .draining(drain)
+        let hasClock = oneWay?.queues(now: now) != nil
+        guard drain.rounds >= 3, drain.readings >= 2 || !hasClock else { return }
+        phase = .steady
+        if drain.roundTrip - base < policy.target / 2 { lastEmpty = now }
+        if now - lastEmpty >= policy.baseLifetime {
+            base = max(base, drain.roundTrip - (hasClock ? drain.reverseQueue : 0))
+            if hasClock { oneWay?.rebase(forward: drain.forward) }
+        }
+        var decrease = drain.previousBase - base
+        if hasClock, let before = drain.previousForward { decrease = before - drain.forward }
+        // The previous base included a queue, and the new one may still include a part of it.
+        guard decrease > policy.target / 2 else { return }
+        let empty = max(base, emptyRoundTrip - decrease)
+        window *= (empty + policy.target) / (empty + decrease + policy.target)
+        emptyRoundTrip = empty
+        beginDrain()
+    }
+
+    private mutating func drainIfDue(now: Double) {
+        let interval = Int(now / Self.drainInterval)
+        guard interval != lastDrain else { return }
+        lastDrain = interval
+        bestRate *= 0.8
+        if roundsWithoutQueue == 0, case .steady = phase { beginDrain() }
+    }
+}

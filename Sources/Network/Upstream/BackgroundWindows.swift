@@ -1,0 +1,88 @@
+import Bandwidth
+import NIOCore
+import Synchronization
+
+/// The receive windows of background transfers, one for each server. While a window sees other traffic, this class
+/// reads the server's clock, which tells the window in which direction that traffic flows.
+final class BackgroundWindows: Sendable {
+    enum ClockReply: Sendable {
+        /// The server's clock in seconds.
+        case time(Double)
+        /// The server does not tell its time.
+        case unsupported
+        case failed
+    }
+
+    typealias ClockReader = @Sendable (UpstreamOrigin) async -> ClockReply
+
+    private struct Entry {
+        var window: BackgroundWindow
+        /// The task that reads the clock. It remains here if the server does not tell its time.
+        var reader: Task<Void, Never>?
+    }
+
+    private struct State {
+        var entries: [SocketAddress: Entry] = [:]
+        var readClock: ClockReader?
+    }
+
+    private let state = Mutex(State())
+    private let start = ContinuousClock.now
+
+    private var now: Double { (ContinuousClock.now - start) / .seconds(1) }
+
+    /// Sets the function that reads a server's clock. Nil stops all readings.
+    func setClockReader(_ readClock: ClockReader?) {
+        let readers = state.withLock { state in
+            state.readClock = readClock
+            return state.entries.values.compactMap(\.reader)
+        }
+        for reader in readers { reader.cancel() }
+    }
+
+    /// Records a sample of a background transfer from `server`, and returns its receive window in bytes.
+    /// - Parameter base: The lowest round trip of the transfer's connection in seconds.
+    func update(
+        _ sample: BackgroundWindow.Sample, from server: SocketAddress, origin: UpstreamOrigin, base: Double
+    ) -> Int {
+        state.withLock { state in
+            let now = now
+            if state.entries[server]?.window.isExpired(now: now) != false {
+                state.entries = state.entries.filter { !$0.value.window.isExpired(now: now) }
+            }
+            var entry =
+                state.entries.removeValue(forKey: server)
+                ?? Entry(window: BackgroundWindow(.receiving, base: base, now: now))
+            let size = entry.window.update(sample, now: now)
+            if entry.reader == nil, let read = state.readClock, entry.window.readingInterval(now: now) != nil
+            {
+                // The task is detached so that its requests do not count as background transfers.
+                entry.reader = Task.detached { await self.follow(server, at: origin, with: read) }
+            }
+            state.entries[server] = entry
+            return size
+        }
+    }
+
+    /// Reads the clock for as long as the window asks for it.
+    private func follow(_ server: SocketAddress, at origin: UpstreamOrigin, with read: ClockReader) async {
+        while !Task.isCancelled {
+            let sent = now
+            let reply = await read(origin)
+            let received = now
+            if case .unsupported = reply { return }
+            let interval: Double? = state.withLock { state in
+                if case .time(let time) = reply {
+                    state.entries[server]?.window.record(
+                        .init(forward: received - time, reverse: time - sent), now: received)
+                }
+                let interval = state.entries[server]?.window.readingInterval(now: received)
+                if interval == nil { state.entries[server]?.reader = nil }
+                return interval
+            }
+            guard var interval else { return }
+            if case .failed = reply { interval = 5 }
+            try? await Task.sleep(for: .seconds(max(0, sent + interval - received)))
+        }
+    }
+}
