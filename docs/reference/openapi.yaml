@@ -1479,7 +1479,7 @@ components:
           description: Up to 100 nodes that report, but do not count until they are adopted. Absent without a site list.
         refused:
           type: array
-          items: {$ref: "#/components/schemas/RefusedNode"}
+          items: {$ref: "#/components/schemas/UnknownNode"}
           description: Up to 1,024 nodes whose site login the site list does not know. Absent if there are none.
         restore_seconds_left: {type: integer, description: "After a restore: how long running sites may still need to report. Until then, no rollout counts as complete."}
         recovery:
@@ -1501,7 +1501,7 @@ components:
         description: {type: string, description: "What an approval does, or a placeholder for callers that may not read it."}
         returned_by: {type: string, description: "The first node that returned it, and its site."}
 
-    RefusedNode:
+    UnknownNode:
       type: object
       description: A node with an unknown site login. It chooses its site, name and labels itself.
       required: [site, name, key, labels, last_seen_seconds, awaited]
