@@ -2,11 +2,11 @@
 ///
 /// Horizontal positions are percentages and there is no `viewBox`, so the text keeps its size on a phone.
 struct ClusterDrawing {
-    private static let (titleHeight, rowHeight, padding, gap) = (24, 46, 4, 8)
+    private static let (titleHeight, rowHeight, padding, gap) = (24, 52, 2, 8)
     /// The horizontal position in pixels at which the arrows meet this node.
     private static let barEnd = 38
     /// The most characters of a name, which fit into half of a phone's width.
-    private static let nameLimit = 18
+    private static let nameLimit = 20
 
     let map: ClusterMap
 
@@ -40,7 +40,7 @@ struct ClusterDrawing {
             <rect class="self" x="8" y="\(top)" width="\(Self.barEnd - 8)" height="\(height - top - 8)" rx="4"/>\
             <text class="self" text-anchor="middle" transform="translate(28 \((height + top - 8) / 2)) rotate(-90)">\
             \(Markup.escaped(name))</text>\(content)</svg>
-            <div><p><span class="key line"></span>received by this node<br><span class="key served"></span>sent by this node</p>
+            <div><p><span class="key line"></span>received by this node<br><span class="key out"></span>sent by this node</p>
             <p class="soft">The bar on the left is this node. A wider arrow means more content since its start. Times are \
             round trips, or a server's response time.</p>
             <p class="soft">The drawing shows only what this node has observed, and no transfers between other nodes.\(grouped)</p></div></div>
@@ -90,7 +90,7 @@ struct ClusterDrawing {
         return
             "<g class=\"\(isIncoming ? "in" : "out")\"><line x1=\"\(barEnd + 9)\" x2=\"48%\" y1=\"\(y)\" y2=\"\(y)\" "
             + "stroke-width=\"\(width)\"\(isIncoming ? "" : " transform=\"translate(-9)\"")/>\(head)</g>"
-            + "<text class=\"bytes\" x=\"\(barEnd + 16)\" y=\"\(isIncoming ? y - 7 : y + 15)\">\(size(bytes))</text>"
+            + "<text class=\"bytes \(isIncoming ? "in" : "out")\" x=\"\(barEnd + 16)\" y=\"\(isIncoming ? y - 7 : y + 15)\">\(size(bytes))</text>"
     }
 
     private static func label(_ text: String, class name: String, x: String, y: Int, limit: Int = nameLimit)
