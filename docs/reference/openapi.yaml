@@ -2467,6 +2467,10 @@ components:
         datagramBytesIn: {type: integer, description: The size of the datagrams received.}
         datagramBytesOut: {type: integer, description: The size of the datagrams sent.}
         peers: {type: array, items: {$ref: "#/components/schemas/Peer"}, description: The other members.}
+        sources:
+          type: array
+          items: {$ref: "#/components/schemas/Source"}
+          description: The reachable members and the servers, in the order in which the node would ask them for a layer of 16 MiB.
         refused:
           type: array
           items: {$ref: "#/components/schemas/RefusedNode"}
@@ -2494,7 +2498,8 @@ components:
         state: {type: string, description: "`alive`, `suspect`, `dead` or `left`."}
         software: {type: string, description: The node's version of edgenode.}
         roundTrip: {type: number, description: The round-trip time in milliseconds.}
-        throughput: {type: number, description: The throughput in bytes per second.}
+        throughput: {type: number, description: The throughput in bytes per second. Absent without a measurement from the last 10 minutes.}
+        throughputAge: {type: number, description: The seconds since the throughput was measured.}
         holds: {type: integer, description: The number of objects that the node announces.}
         bytesIn: {type: integer, description: The content bytes received from the peer.}
         bytesOut: {type: integer, description: The content bytes sent to the peer.}
@@ -2510,6 +2515,25 @@ components:
           type: array
           items: {type: string}
           description: The addresses at which the peer's key is in use, if two machines share it.
+
+    Source:
+      type: object
+      description: A source of content, with its measurements.
+      required: [kind, name]
+      properties:
+        kind: {type: string, description: "`neighbor`, `other_zone`, `bucket`, `parent` or `upstream`."}
+        name: {type: string, description: "A member's display name or short key, or the name of a server."}
+        node: {type: string, description: A member's public key.}
+        zone: {type: string, description: A member's zone.}
+        rtt: {type: number, description: "The round trip to a member, or the time until a server began its last response, in milliseconds."}
+        rate: {type: number, description: The rate in bytes per second. Absent without a measurement from the last 10 minutes.}
+        age: {type: number, description: The seconds since the rate was measured.}
+        rule:
+          type: string
+          description: >-
+            What decides the source's place besides its speed: `outpaces`, `failed_recently`, `zone_order`, `metered`, `limited` or
+            `fast_enough`.
+        bytes: {type: integer, description: The bytes that the source has sent of one layer or zip.}
 
     RefusedNode:
       type: object
@@ -2630,6 +2654,10 @@ components:
           type: array
           items: {$ref: "#/components/schemas/ContentSource"}
           description: The upstreams from which the content is fetched.
+        fetches:
+          type: array
+          items: {$ref: "#/components/schemas/Fetch"}
+          description: The sources of up to 256 layers of an image, or of a module's zip. Absent for hosted content.
         holders: {type: array, items: {type: string}, description: The peers that have the content.}
         partial_holders:
           type: array
@@ -2638,6 +2666,33 @@ components:
         node: {type: string, description: "This node's name and zone, if it is in a cluster."}
         deleted: {type: string, format: date-time, description: "When the name was deleted, if it was hosted."}
         failures: {type: array, items: {$ref: "#/components/schemas/FailedRequest"}, description: Recent requests that failed.}
+
+    Fetch:
+      type: object
+      description: Where a layer or a module zip has come from, or where it would come from.
+      required: [name, cached]
+      properties:
+        name: {type: string, description: "A layer's digest, `zip`, or `image` for the layers of an image whose manifest is not cached."}
+        size: {type: integer, description: The size in bytes.}
+        cached: {type: boolean, description: Whether the node has it.}
+        senders:
+          type: array
+          items: {$ref: "#/components/schemas/Source"}
+          description: >-
+            The sources that have sent bytes, the largest share first, with the measurements by which they were chosen. Absent if the
+            node has no record of the download.
+        method: {type: string, description: "`delta` or `chunks` if the content was rebuilt from less than its bytes."}
+        reason:
+          type: string
+          description: >-
+            Why the first sender was chosen: `no_holder`, `only_holder`, `neighbor`, `soonest`, `nearest`, `shared`, `followed`,
+            `outpaced`, `zone_order`, `metered`, `limited`, `failed_recently`, `fallback` or `no_peers`. Without senders, it is
+            `other_image` or `unknown`.
+        explanation: {type: string, description: The reason as a sentence.}
+        order:
+          type: array
+          items: {$ref: "#/components/schemas/Source"}
+          description: For content that is not cached, up to 8 holders and the servers, in the order in which they would be asked.
 
     ContentSource:
       type: object
