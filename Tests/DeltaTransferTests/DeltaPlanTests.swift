@@ -1,3 +1,4 @@
+import PeerExchange
 import PullThrough
 import Testing
 
@@ -63,7 +64,8 @@ struct DeltaPlanTests {
             [doubtful, .wantDelta, accepted, .basesChosen, .abandon(.fastLink)],
             [.request, .startDownload, .stopDownload, .count(.fastLink)]),
         Row(
-            "a complete delta is not counted again", [accepted, .completed, .abandon(.fastLink)],
+            "a complete delta is not counted again",
+            [accepted, .completed(.init(.delta, received: [:])), .abandon(.fastLink)],
             [.startDownload, .stopDownload]),
         Row(
             "a bad delta is not tried again", [accepted, .deltaFailed(.failed), .abandon(.fastLink)],

@@ -13,6 +13,7 @@ import Upstream
 package final class DeltaService: LayerDeltas {
     package let sender: DeltaSender
     let context: DeltaContext
+    private let chunkBases: ChunkBases
     /// The pushed images whose deltas are being computed.
     let releases = SingleFlight<LayerName, Void>()
     let precomputing = AsyncSemaphore(1)
@@ -30,6 +31,7 @@ package final class DeltaService: LayerDeltas {
             directory: directory, settings: settings, limits: limits, store: store, peers: peers,
             metrics: metrics, logger: logger, bandwidth: bandwidth, clock: clock)
         sender = DeltaSender(context)
+        chunkBases = ChunkBases(context, chooser: sender.chooser)
     }
 
     package func configure(_ settings: DeltaSettings) { context.settings.withLock { $0 = settings } }
@@ -39,17 +41,21 @@ package final class DeltaService: LayerDeltas {
         await PeriodicTask.run(every: .seconds(600), clock: context.clock) { await context.cache.trim() }
         // Otherwise they would delay the node's shutdown.
         sender.endHolds()
+        sender.chunks.clear()
     }
 
     /// Removes all deltas that are not in use.
-    package func clear() async { await context.cache.trim(all: true) }
+    package func clear() async {
+        sender.chunks.clear()
+        await context.cache.trim(all: true)
+    }
 
     package func transfer(for request: FetchRequest, demand: Watched<DownloadDemand>) -> (any LayerTransfer)?
     {
         guard !bypassed.value.contains(request.name) else { return nil }
         // A replica is fetched under a temporary name.
         if let zip = ModuleFile(zip: request.peers?.ask.under ?? request.name) {
-            return sender.isEnabled ? ZipFetch(zip, request, demand: demand, context) : nil
+            return sender.isEnabled ? ZipFetch(zip, request, demand: demand, context, chunkBases) : nil
         }
         guard let digest = request.expected, let repository = RepositoryKey(request.name.text)?.value else {
             return nil
@@ -61,14 +67,16 @@ package final class DeltaService: LayerDeltas {
         let name = LayerName(repository, digest)
         return LayerFetch(
             name, size: request.size, isPublic: request.access == .public, from: sources, demand: demand,
-            context)
+            context, chunkBases)
     }
 
     /// Answers a cluster member.
     package func answer(_ request: [UInt8], from peer: PeerIdentity, content: any LocalContent) async
         -> PeerReply
     {
-        await PeerDeltaServer(sender: sender, context: context, content: content, peer: peer).answer(
+        await PeerDeltaServer(
+            sender: sender, bases: chunkBases, context: context, content: content, peer: peer
+        ).answer(
             request)
     }
 }

@@ -46,7 +46,7 @@ extension GoModuleResponder {
             // A client can read a delta without having asked for the description.
             let isAudited =
                 switch route {
-                case .describe, .describeWithStatus, .delta(_, .bytes): true
+                case .describe, .describeWithStatus, .delta(_, .bytes), .delta(_, .chunks): true
                 case .delta(let asked, _): asked.poll.includesBytes
                 }
             return later(request) {

@@ -14,12 +14,14 @@ final class ZipDeltaEndpoint: Sendable {
 
     /// How long a delta waits for the download of its base.
     private static let baseTimeout = Duration.seconds(30)
+    /// The same, if the receiver can ask for chunks instead and has a waiting client.
+    private static let briefBaseTimeout = Duration.seconds(1)
 
     private let sender: DeltaSender
     private let store: ChunkStore
     /// Keep downloads running between two requests. Each yields whether its zip was stored.
     private let downloads = SingleFlight<ReferenceName, Bool>()
-    private let baseDeadlines = Mutex(ExpiringCache<ReferenceName, ContinuousClock.Instant>(limit: 256))
+    private let baseWaits = Mutex(ExpiringCache<ReferenceName, ContinuousClock.Instant>(limit: 256))
 
     init(sender: DeltaSender, store: ChunkStore) { (self.sender, self.store) = (sender, store) }
 
@@ -37,6 +39,13 @@ final class ZipDeltaEndpoint: Sendable {
             return response(.array(await describe(zip, target, route, for: requester, open)))
         }
         if case .padding(let count) = action { return response(.array(Array(repeating: 0, count: count))) }
+        let missingPart = Response.text(
+            .serviceUnavailable, "this part of the delta is not available; request its status")
+        if action.isAboutChunks {
+            return await sender.answer(
+                aboutChunks: action, request, for: requester, target: target.availability(of: request.target)
+            ).map { response(.array($0)) } ?? missingPart
+        }
         let resolution = await resolve(request, target.availability(of: request.target), for: requester, open)
         switch (resolution, action) {
         case (.pending(let status), .status): return response(.array(status.encoded))
@@ -47,8 +56,7 @@ final class ZipDeltaEndpoint: Sendable {
                 fallthrough
             }
             return response(.file(FileSlice(file: file.file, range: range)))
-        default:
-            return .text(.serviceUnavailable, "this part of the delta is not available; request its status")
+        default: return missingPart
         }
     }
 
@@ -57,7 +65,7 @@ final class ZipDeltaEndpoint: Sendable {
         _ open: @escaping Lookup
     ) async -> DeltaSender.Resolution {
         await sender.resolve(request, for: requester, target: target) { base, fetches in
-            await StoreUse.unrecorded { await find(base, fetches: fetches, open) }
+            await StoreUse.unrecorded { await find(base, fetches: fetches, request.poll, open) }
         }
     }
 
@@ -85,31 +93,40 @@ final class ZipDeltaEndpoint: Sendable {
         return await follow(zip, { content }) == false ? .unavailable : .fetching
     }
 
-    private func find(_ base: LayerName, fetches: Bool, _ open: @escaping Lookup) async
+    private func find(_ base: LayerName, fetches: Bool, _ poll: StatusPoll, _ open: @escaping Lookup) async
         -> DeltaSender.Availability
     {
         guard let zip = base.zip else { return .unavailable }
         if (try? await store.peekReference(zip.name)) == nil {
-            guard fetches, mayWait(for: zip) else { return .unavailable }
-            guard let isStored = await follow(zip, { try? await open(zip) }) else { return .fetching }
+            guard fetches else { return .unavailable }
+            let deadline =
+                waitStart(for: zip) + (poll.prefersChunks ? Self.briefBaseTimeout : Self.baseTimeout)
+            guard .now < deadline else { return .unavailable }
+            let timeout = min(deadline - .now, StatusPoll.briefHold)
+            guard let isStored = await follow(zip, within: timeout, { try? await open(zip) }) else {
+                return .now < deadline ? .fetching : .unavailable
+            }
             guard isStored else { return .unavailable }
         }
         return (try? await open(zip))?.availability(of: base) ?? .unavailable
     }
 
-    private func mayWait(for base: ModuleFile) -> Bool {
-        baseDeadlines.withLock { deadlines in
-            if let deadline = deadlines.value(for: base.name, now: .now) { return .now < deadline }
-            deadlines.set(.now + Self.baseTimeout, for: base.name, until: .now + Self.baseTimeout * 3)
-            return true
+    private func waitStart(for base: ModuleFile) -> ContinuousClock.Instant {
+        baseWaits.withLock { waits in
+            if let start = waits.value(for: base.name, now: .now) { return start }
+            waits.set(.now, for: base.name, until: .now + Self.baseTimeout * 3)
+            return .now
         }
     }
 
     /// Returns whether the zip was stored, or nil if its download continues.
-    private func follow(_ zip: ModuleFile, _ open: @escaping @Sendable () async -> OpenedContent?) async
+    private func follow(
+        _ zip: ModuleFile, within timeout: Duration = StatusPoll.briefHold,
+        _ open: @escaping @Sendable () async -> OpenedContent?
+    ) async
         -> Bool?
     {
-        try? await downloads.run(zip.name, within: StatusPoll.briefHold) {
+        try? await downloads.run(zip.name, within: timeout) {
             (try? await open()?.complete())?.isStored == true
         }.0
     }

@@ -21,8 +21,8 @@ final class DeltaEndpoint: Sendable {
     private let downloads = SingleFlight<Digest, Void>()
     /// The layers that were fetched, but not stored.
     private let unstored = Mutex(ExpiringCache<Digest, Void>(limit: 256))
-    /// Until when each layer that is stored may wait for its base.
-    private let baseDeadlines = Mutex(ExpiringCache<Digest, ContinuousClock.Instant>(limit: 256))
+    /// Since when each layer that is stored has been waiting for its base.
+    private let baseWaits = Mutex(ExpiringCache<Digest, ContinuousClock.Instant>(limit: 256))
 
     init(sender: DeltaSender, store: ChunkStore, lookup: ImageLookup) {
         (self.sender, self.store, self.lookup) = (sender, store, lookup)
@@ -76,15 +76,32 @@ final class DeltaEndpoint: Sendable {
             } catch {
                 return error.response
             }
+            if route.action.isAboutChunks {
+                if state == .fetching, route.action == .summary, sender.remaining(of: hold) > .zero,
+                    !Task.isCancelled
+                {
+                    _ = try? await downloads.run(route.target, within: sender.remaining(of: hold)) {}
+                    continue
+                }
+                return await sender.answer(aboutChunks: route.action, delta, for: requester, target: state)
+                    .map { Self.response(.array($0), access) } ?? Self.missingPart
+            }
             var pending = state == .fetching ? [route.target] : []
+            var pause = StatusPoll.briefHold
             let resolution = await sender.resolve(delta, for: requester, target: state) { base, fetches in
-                if !fetches, (try? await store.access(of: base.digest)) == nil { return .unavailable }
-                let found = await findBase(base.digest, besides: size) {
+                let isStored = (try? await store.access(of: base.digest)) != nil
+                guard fetches || isStored else { return .unavailable }
+                let isTimed = !isStored && state == .stored && route.effort == .normal
+                let deadline = isTimed ? await baseDeadline(of: route.target, route.poll) : nil
+                let rest = deadline.map { max(.milliseconds(100), $0 - .now) } ?? StatusPoll.briefHold
+                let timeout = isStored ? .seconds(30) : min(rest, StatusPoll.briefHold)
+                let found = await findBase(base.digest, besides: size, within: timeout) {
                     await StoreUse.unrecorded { try? await open(base) }
                 }
                 guard found == .fetching else { return found }
-                if state == .stored, route.effort == .normal, await !mayWaitForBase(of: route.target) {
-                    return .unavailable
+                if let deadline {
+                    guard .now < deadline else { return .unavailable }
+                    pause = min(pause, deadline - .now)
                 }
                 pending.append(base.digest)
                 return found
@@ -93,7 +110,7 @@ final class DeltaEndpoint: Sendable {
             case (.pending(.fetching), .status) where sender.remaining(of: hold) > .zero && !Task.isCancelled:
                 for digest in pending {
                     // The wait for a base has a limit of its own, which the next lookup checks.
-                    let timeout = min(sender.remaining(of: hold), StatusPoll.briefHold)
+                    let timeout = min(sender.remaining(of: hold), pause)
                     _ = try? await downloads.run(digest, within: timeout) {}
                 }
             case (.pending(let status), .status): return Self.response(.array(status.encoded), access)
@@ -105,11 +122,7 @@ final class DeltaEndpoint: Sendable {
                     fallthrough
                 }
                 return Self.response(.file(FileSlice(file: file.file, range: range)), access)
-            default:
-                return RegistryError(
-                    .serviceUnavailable, .unavailable,
-                    "this part of the delta is not available; request its status"
-                ).response
+            default: return Self.missingPart
             }
         }
     }
@@ -117,7 +130,8 @@ final class DeltaEndpoint: Sendable {
     /// Looks up a base without waiting long for its upstream.
     /// - Parameter size: the bytes that the store must also have space for.
     private func findBase(
-        _ digest: Digest, besides size: Int64, open: @escaping @Sendable () async -> OpenedContent?
+        _ digest: Digest, besides size: Int64, within timeout: Duration,
+        open: @escaping @Sendable () async -> OpenedContent?
     )
         async -> DeltaSender.Availability
     {
@@ -129,20 +143,20 @@ final class DeltaEndpoint: Sendable {
             }
             return result.fulfil(follow(digest, base))
         }
-        let isStored = (try? await store.access(of: digest)) != nil
-        return (try? await result.value(within: isStored ? .seconds(30) : StatusPoll.briefHold)) ?? .fetching
+        return (try? await result.value(within: timeout)) ?? .fetching
     }
 
-    /// A base is worth 30 s, and half of the time that the layer itself would take at 10 Mbit/s. After that, its
-    /// download continues for the sites that ask later.
-    private func mayWaitForBase(of target: Digest) async -> Bool {
+    /// A base is worth 30 s, and half of the time that the layer itself would take at 10 Mbit/s. If chunks can replace
+    /// it, it is worth 1 s and its time at 100 Mbit/s. After that, its download continues for the sites that ask later.
+    private func baseDeadline(of target: Digest, _ poll: StatusPoll) async -> ContinuousClock.Instant {
         let size = (try? await store.look { try $0.size(of: target) }) ?? 0
         let limit = Duration.seconds(30 + size / 2_500_000)
-        return baseDeadlines.withLock { deadlines in
-            if let deadline = deadlines.value(for: target, now: .now) { return .now < deadline }
-            deadlines.set(.now + limit, for: target, until: .now + limit + .seconds(60))
-            return true
+        let start = baseWaits.withLock { waits in
+            if let start = waits.value(for: target, now: .now) { return start }
+            waits.set(.now, for: target, until: .now + limit + .seconds(60))
+            return .now
         }
+        return start + (poll.prefersChunks ? .milliseconds(1000 + size / 12_500) : limit)
     }
 
     /// Keeps the download of a layer running until the layer is stored.
@@ -155,6 +169,12 @@ final class DeltaEndpoint: Sendable {
             unstored.withLock { $0.set((), for: digest, until: .now + .seconds(30)) }
         }
         return .fetching
+    }
+
+    private static var missingPart: Response {
+        RegistryError(
+            .serviceUnavailable, .unavailable, "this part of the delta is not available; request its status"
+        ).response
     }
 
     private static func response(_ body: Response.Body, _ access: Visibility) -> Response {

@@ -1,6 +1,7 @@
 import ChunkStore
 import GoModule
 import NIOCore
+import PeerExchange
 import PullThrough
 import Support
 import Synchronization
@@ -24,10 +25,15 @@ final class ZipFetch: LayerTransfer {
     private let request: FetchRequest
     private let demand: Watched<DownloadDemand>
     private let context: DeltaContext
+    private let chunkBases: ChunkBases
+    private let partial = PartialDownload()
     private let current = Mutex<(digest: Digest, isPrivate: Bool, fetch: LayerFetch)?>(nil)
 
-    init(_ zip: ModuleFile, _ request: FetchRequest, demand: Watched<DownloadDemand>, _ context: DeltaContext)
-    {
+    init(
+        _ zip: ModuleFile, _ request: FetchRequest, demand: Watched<DownloadDemand>, _ context: DeltaContext,
+        _ chunkBases: ChunkBases
+    ) {
+        self.chunkBases = chunkBases
         self.zip = zip
         self.request = request
         self.demand = demand
@@ -43,6 +49,7 @@ final class ZipFetch: LayerTransfer {
 
     var isRebuilding: Bool { current.withLock { $0?.fetch.isRebuilding ?? false } }
     var savesBytes: Bool { current.withLock { $0?.fetch.savesBytes ?? false } }
+    var reduction: SourceMeter.Reduction? { current.withLock { $0?.fetch.reduction } }
 
     private var hasParent: Bool { request.sources.contains { Self.parent($0.member) != nil } }
 
@@ -53,6 +60,8 @@ final class ZipFetch: LayerTransfer {
         size >= TargetLayer.smallest && ModuleFile(zip: name)?.module.path == zip.module.path
             && (hasParent || context.peers?.members.contains { !$0.isNear } == true)
     }
+
+    func note(partial ingest: Ingest?) { partial.ingest = ingest }
 
     func end() async {
         context.noteEndOfDownload()
@@ -69,11 +78,11 @@ final class ZipFetch: LayerTransfer {
         let (size, isRemote) = (supply.size, supply.body.remoteHolder != nil)
         guard size >= (isRemote ? TargetLayer.smallest : TargetLayer.smallLimit) else { return nil }
         let bases = await ZipBases.find(for: zip, in: context.store)
-        guard !bases.isEmpty else { return nil }
+        guard !bases.isEmpty || size >= TargetLayer.smallLimit else { return nil }
         let parent = request.sources.first.flatMap { Self.parent($0.member) }
         var digest = supply.body.metadata.digest
         // The peer is still downloading the zip.
-        if digest == nil, isRemote, ingest.presentCount == 0, let parent {
+        if digest == nil, isRemote, !bases.isEmpty, ingest.presentCount == 0, let parent {
             switch try? await describe(at: parent) {
             case .stored(let found, size, _, _): digest = found
             case .zip(let response): response.body.cancel()
@@ -121,7 +130,18 @@ final class ZipFetch: LayerTransfer {
         case .stored, .unavailable: break
         }
         await end()
-        return try await parent.open(from: offset, to: nil, validator: validator)
+        let response = try await parent.open(from: offset, to: nil, validator: validator)
+        // Other modules may have chunks of the zip. The entity tag of a stored zip is its digest.
+        guard bases.isEmpty, offset == 0, let size = response.metadata.total, size >= TargetLayer.smallLimit,
+            let tag = response.metadata.validator,
+            let digest = try? Digest(parsing: "sha256:\(tag.dropFirst().dropLast())")
+        else { return response }
+        let source = ZipSource(parent: parent, digest: digest, isPrivate: request.access == .private)
+        var metadata = response.metadata
+        metadata.authenticated = metadata.authenticated || source.isPrivate
+        return await fetch(digest, size: size, isPrivate: metadata.authenticated, [], from: source).accompany(
+            UpstreamResponse(metadata: metadata, body: response.body),
+            from: LayerSource(plain: source, sender: source))
     }
 
     /// Returns the running transfer if it is for the same bytes, or else a new one.
@@ -138,8 +158,8 @@ final class ZipFetch: LayerTransfer {
         let fetch = LayerFetch(
             LayerName(zip, digest), size: size, isPublic: request.access == .public,
             from: source.map { [Fallback(LayerSource(plain: $0, sender: $0))] } ?? [], demand: demand,
-            context,
-            bases: bases.filter { $0.isPublic || isPrivate }, earlyReply: earlyReply)
+            context, chunkBases,
+            bases: bases.filter { $0.isPublic || isPrivate }, earlyReply: earlyReply, partial: partial)
         current.withLock { $0 = (digest, isPrivate, fetch) }
         return fetch
     }
@@ -154,6 +174,7 @@ final class ZipFetch: LayerTransfer {
             target: LayerName(zip, ZipDeltaRoute.unknownDigest), bases: bases,
             effort: context.settings.withLock { $0.effort }, format: .newest)
         offer.poll = StatusPoll(briefFor: demand.value)
+        offer.poll.prefersChunks = !context.prefersFewerBytes
         var source = parent
         source.query = (bases.isEmpty ? ZipDeltaRoute.describe : .describeWithStatus(offer)).query
         let deadline =

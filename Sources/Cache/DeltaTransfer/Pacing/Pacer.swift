@@ -72,6 +72,12 @@ struct Pacer: Sendable {
         return step
     }
 
+    /// Returns whether to ask for the delta after `next`. A doubtful one is not held up by the measurement of a link
+    /// that is evidently not fast.
+    func wantsDelta(_ now: Progress) -> Bool {
+        step != .measure || now.isDoubtful && now.time >= 0.1 && carried < Self.demandingRate * now.time
+    }
+
     private func choose(_ now: Progress) -> Step {
         let plainRest = Double(size - offset) * Double(now.layers) / linkRate
         let allowance = 0.5 + 0.1 * (carried / linkRate + plainRest)

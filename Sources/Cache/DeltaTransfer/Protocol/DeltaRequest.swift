@@ -65,8 +65,21 @@ package enum DeltaAction: Hashable, Sendable {
     case layerBytes(Range<Int64>)
     /// This many bytes, with which the receiver measures the link.
     case padding(Int)
+    /// A `DeltaStatus` with the summary of the layer's chunks.
+    case summary
+    /// The start of a range of the `ChunkReply` to a request of a `ChunkReceiver`.
+    case chunks([UInt8], Range<Int64>)
 
     package static let paddingLimit = 1 << 20
+    /// The most bytes of a `ChunkReply` in one HTTP response.
+    static let chunkPartLimit: Int64 = 1 << 20
+
+    package var isAboutChunks: Bool {
+        switch self {
+        case .summary, .chunks: true
+        case .status, .bytes, .layerBytes, .padding: false
+        }
+    }
 }
 
 /// The state of a delta at its sender.
@@ -80,6 +93,8 @@ package enum DeltaStatus: Hashable, Sendable {
     ///   - tail: the last bytes of the delta so far, if the receiver asked for them and they are few.
     case available(size: Int64, isComplete: Bool, bases: [Digest], tail: [UInt8] = [])
     case refused(WholeLayerReason)
+    /// An encoded `ChunkSummary`.
+    case summary([UInt8])
 
     /// A refusal is encoded as its index in this list.
     private static let refusals: [WholeLayerReason] = [
@@ -90,7 +105,7 @@ package enum DeltaStatus: Hashable, Sendable {
     var bases: [Digest]? {
         switch self {
         case .queued(let bases), .available(_, _, let bases, _): bases
-        case .fetching, .refused: nil
+        case .fetching, .refused, .summary: nil
         }
     }
 
@@ -107,6 +122,7 @@ package enum DeltaStatus: Hashable, Sendable {
             for base in bases { base.write(to: &writer) }
             if !tail.isEmpty { return writer.bytes + [2] + tail }
         case .refused(let reason): writer.write([3, UInt8(Self.refusals.firstIndex(of: reason) ?? 0)])
+        case .summary(let bytes): return [4] + bytes
         }
         return writer.bytes
     }
@@ -129,6 +145,7 @@ package enum DeltaStatus: Hashable, Sendable {
                 ? .queued(bases: bases)
                 : .available(size: size, isComplete: isComplete, bases: bases, tail: tail)
         case 3: self = .refused(Self.refusals.dropFirst(Int(try reader.read(UInt8.self))).first ?? .failed)
+        case 4: self = .summary(Array(reader.rest))
         default: throw .malformed("unknown delta status")
         }
     }

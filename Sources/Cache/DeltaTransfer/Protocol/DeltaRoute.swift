@@ -51,6 +51,7 @@ package struct DeltaRoute: Sendable {
     /// - Throws: `WireError.malformed` for an invalid parameter.
     init(path: String, target: Digest, fields: [(String, String)]) throws(WireError) {
         (self.path, self.target) = (path, target)
+        var (chunks, start, end): ([UInt8]?, Int64, Int64?) = (nil, 0, nil)
         for (name, value) in fields {
             func number(upTo limit: Int64 = 1 << 50) throws(WireError) -> Int64 {
                 guard let number = Int64(value), (0...limit).contains(number) else {
@@ -85,11 +86,25 @@ package struct DeltaRoute: Sendable {
             case "wait":
                 poll.hold = max(StatusPoll.briefHold, min(.seconds(try number()), StatusPoll.longestHold))
             case "inline": poll.includesBytes = value == "1"
-            case "end": action = .bytes(0..<(try number()))
+            case "brief": poll.prefersChunks = value == "1"
+            case "from": start = try number(upTo: ChunkReply.sizeLimit)
+            case "end":
+                end = try number()
+                action = .bytes(0..<(end ?? 0))
+            case "chunks":
+                chunks = Self.decode(value)
+                guard chunks?.count ?? .max <= ChunkSender.requestLimit else {
+                    throw .malformed("chunks takes up to \(ChunkSender.requestLimit) bytes in base64url")
+                }
             case "padding": action = .padding(Int(try number(upTo: Int64(DeltaAction.paddingLimit))))
             case "upload": upload = try digest()
             default: break
             }
+        }
+        if let chunks {
+            let end = min(end ?? .max, start + DeltaAction.chunkPartLimit)
+            guard start < end else { throw .malformed("end must be greater than from") }
+            action = chunks.isEmpty ? .summary : .chunks(chunks, start..<end)
         }
         guard bases.count <= format.baseLimit else {
             throw .malformed("at most \(format.baseLimit) bases are allowed")
@@ -120,7 +135,25 @@ package struct DeltaRoute: Sendable {
         case .status(let after): fields += ["after=\(after)"] + request.poll.queryFields
         case .bytes(let range), .layerBytes(let range): fields.append("end=\(range.upperBound)")
         case .padding(let count): fields = ["padding=\(count)"]
+        // An earlier release sees only the padding, and sends an empty response.
+        case .summary: fields = ["padding=0", "chunks="]
+        case .chunks(let query, let range):
+            fields =
+                ["padding=0", "chunks=" + encode(query)] + (request.effort == .high ? ["effort=high"] : [])
+            if range.lowerBound > 0 { fields.append("from=\(range.lowerBound)") }
+            if range.count < DeltaAction.chunkPartLimit { fields.append("end=\(range.upperBound)") }
         }
         return fields.joined(separator: "&")
+    }
+
+    /// Encodes bytes as base64url without padding.
+    private static func encode(_ bytes: [UInt8]) -> String {
+        String(Base64.encode(bytes).compactMap { $0 == "=" ? nil : $0 == "+" ? "-" : $0 == "/" ? "_" : $0 })
+    }
+
+    private static func decode(_ text: String) -> [UInt8]? {
+        let padding = String(repeating: "=", count: -text.utf8.count & 3)
+        return text.isEmpty
+            ? [] : Base64.decode(String(text.map { $0 == "-" ? "+" : $0 == "_" ? "/" : $0 }) + padding)
     }
 }

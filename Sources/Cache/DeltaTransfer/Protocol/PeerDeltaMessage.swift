@@ -30,6 +30,8 @@ package enum PeerDeltaMessage: Hashable, Sendable {
     case images(Repository)
     /// Asks for the newest `CachedImage`s of the other repositories of its registry.
     case otherImages(Repository)
+    /// Asks a neighbor for the `SimilarBlob`s that it has. The summary is an encoded `ChunkSummary`.
+    case similar(to: LayerName, size: Int64, includesPrivate: Bool, summary: [UInt8])
 
     /// The most bytes of a delta or a layer in one reply.
     static let readLimit: Int64 = 256 << 10
@@ -43,6 +45,11 @@ package enum PeerDeltaMessage: Hashable, Sendable {
         case .otherImages(let repository):
             writer.write(UInt8(16))
             writer.writeText(repository.description)
+        case .similar(let target, let size, let includesPrivate, let summary):
+            writer.write([17, includesPrivate ? 1 : 0])
+            target.write(to: &writer)
+            writer.writeNumber(UInt64(size))
+            writer.write(summary)
         case .delta(let request, let action):
             let (type, first, second): (UInt8, Int64, Int) =
                 switch action {
@@ -50,18 +57,18 @@ package enum PeerDeltaMessage: Hashable, Sendable {
                 case .bytes(let range): (2, range.lowerBound, range.count)
                 case .layerBytes(let range): (3, range.lowerBound, range.count)
                 case .padding(let count): (4, 0, count)
+                case .summary: (5, 0, 0)
+                case .chunks(_, let range): (6, range.lowerBound, range.count)
                 }
             writer.write([type, request.effort.rawValue])
             writer.writeNumber(UInt64(first))
             writer.writeNumber(second)
             writer.writeNumber(request.bases.count)
-            for layer in [request.target] + request.bases {
-                writer.writeText(layer.repository?.description ?? layer.reference.text)
-                layer.digest.write(to: &writer)
-            }
+            for layer in [request.target] + request.bases { layer.write(to: &writer) }
             // A node that knows only the first format ignores the rest.
             writer.write(request.format.rawValue)
             request.held.write(to: &writer)
+            if case .chunks(let query, _) = action { writer.write(query) }
         }
         return writer.bytes
     }
@@ -72,6 +79,14 @@ package enum PeerDeltaMessage: Hashable, Sendable {
         if type == 0 || type == 16 {
             let repository = try Repository(from: &reader)
             self = type == 0 ? .images(repository) : .otherImages(repository)
+            return
+        }
+        if type == 17 {
+            let includesPrivate = try reader.read(UInt8.self) == 1
+            let target = try LayerName(from: &reader)
+            let size = Int64(try reader.readNumber(limit: UInt64(DeltaHeader.sizeLimit)))
+            self = .similar(
+                to: target, size: size, includesPrivate: includesPrivate, summary: Array(reader.rest))
             return
         }
         guard let effort = DeltaEncoder.Effort(rawValue: try reader.read()) else {
@@ -94,6 +109,9 @@ package enum PeerDeltaMessage: Hashable, Sendable {
         case 2: self = .delta(request, .bytes(first..<first + Int64(second)))
         case 3: self = .delta(request, .layerBytes(first..<first + Int64(second)))
         case 4: self = .delta(request, .padding(second))
+        case 5: self = .delta(request, .summary)
+        case 6 where reader.rest.count <= ChunkSender.requestLimit:
+            self = .delta(request, .chunks(Array(reader.rest), first..<first + Int64(second)))
         default: throw .malformed("unknown delta request")
         }
     }
@@ -140,7 +158,12 @@ extension [CachedImage] {
 }
 
 extension LayerName {
-    fileprivate init(from reader: inout WireReader) throws(WireError) {
+    func write(to writer: inout WireWriter) {
+        writer.writeText(repository?.description ?? reference.text)
+        digest.write(to: &writer)
+    }
+
+    init(from reader: inout WireReader) throws(WireError) {
         let text = try reader.readText(limit: 1024)
         if let zip = (try? ReferenceName(text)).flatMap(ModuleFile.init(zip:)) {
             self.init(zip, try Digest(from: &reader))

@@ -17,6 +17,8 @@ package struct StatusPoll: Hashable, Sendable {
     var hold = StatusPoll.briefHold
     /// Whether the status may contain the delta's new bytes.
     package var includesBytes = false
+    /// Whether a client waits at a receiver that can ask for chunks instead, so that a missing base is worth little time.
+    package var prefersChunks = false
 
     /// The receiver's timeout for a request that is held longer than usual.
     var longPollTimeout: Duration? { hold > Self.briefHold ? hold + .seconds(20) : nil }
@@ -26,6 +28,7 @@ package struct StatusPoll: Hashable, Sendable {
         if isBackground { fields.append("background=1") }
         if hold != Self.briefHold { fields.append("wait=\(hold.components.seconds)") }
         if includesBytes { fields.append("inline=1") }
+        if prefersChunks { fields.append("brief=1") }
         return fields
     }
 }

@@ -1,3 +1,4 @@
+import FetchPlanning
 import NIOCore
 import OCI
 import OCIClient
@@ -9,6 +10,7 @@ import Upstream
 /// The way to a node that sends deltas.
 protocol DeltaChannel: Sendable {
     var name: String { get }
+    var id: SourceID { get }
     /// Whether the sender is the upstream of the layer's registry, as opposed to a peer.
     var isUpstream: Bool { get }
 
@@ -21,6 +23,8 @@ protocol DeltaChannel: Sendable {
 }
 
 extension DeltaChannel {
+    var id: SourceID { .server(name) }
+
     /// Returns whether the layer may arrive sooner without its delta. If the probe fails, the request for the delta
     /// finds the cause, and tries the other channels.
     func needsPacing(_ request: DeltaRequest, over link: SenderLink, knownRate: Double?) async -> Bool {
@@ -139,7 +143,8 @@ struct RegistryDeltaChannel: DeltaChannel {
         case .bytes(let range):
             (start, limit) = (range.lowerBound, Int64(range.count))
             response = try await source.get(action, request, from: start, limit: range.upperBound)
-        case .status, .padding: response = try await source.get(action, request, from: 0, limit: limit)
+        case .status, .padding, .summary, .chunks:
+            response = try await source.get(action, request, from: 0, limit: limit)
         }
         defer { response.body.cancel() }
         guard response.metadata.offset == start else {
@@ -156,7 +161,7 @@ struct RegistryDeltaChannel: DeltaChannel {
     }
 }
 
-/// Reaches a cluster member in another zone.
+/// Reaches a cluster member.
 struct PeerDeltaChannel: DeltaChannel {
     private static let partSize: Int64 = 64 << 10
     private static let partsInFlight = 64
@@ -166,6 +171,7 @@ struct PeerDeltaChannel: DeltaChannel {
     let clock: any MonotonicClock
 
     var name: String { peer.description }
+    var id: SourceID { peer.source }
     var isUpstream: Bool { false }
 
     @discardableResult
@@ -176,6 +182,13 @@ struct PeerDeltaChannel: DeltaChannel {
         switch action {
         case .bytes(let all): (range, read) = (all, { .bytes($0) })
         case .layerBytes(let all): (range, read) = (all, { .layerBytes($0) })
+        case .chunks(let query, let all) where all.lowerBound > 0:
+            (range, read) = (all, { .chunks(query, $0) })
+        case .chunks(let query, let all):
+            // The first part tells the size of the reply.
+            try await receive(
+                try await reply(to: .chunks(query, all.clamped(to: 0..<Self.partSize)), request))
+            return false
         default:
             try await receive(try await reply(to: action, request))
             return false

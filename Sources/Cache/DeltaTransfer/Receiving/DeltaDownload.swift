@@ -8,33 +8,30 @@ import Synchronization
 import Upstream
 
 /// Receives one delta and rebuilds its layer. One task appends the delta to a file, and another decodes that file, so
-/// an interruption of the link loses neither bytes nor work.
+/// an interruption of the link loses neither bytes nor work. If the sender lacks the bases, a `ChunkExchange` takes the
+/// delta's place.
 final class DeltaDownload: Sendable {
     private struct State: Sendable {
-        /// Rebuilt bytes that the reader has not taken yet.
-        var ready: (offset: Int64, bytes: [UInt8])?
-        /// The rebuilt bytes before this offset are not needed.
-        var wanted: Int64 = 0
-        var rebuilt: Int64 = 0
         var received: Int64 = 0
         /// A base whose expansion began before the delta did.
         var prepared: BaseLayer?
         /// The number of the layer's bytes that were fetched plain meanwhile.
         var plainBytes: Int64 = 0
-        /// The failure that ends the download.
-        var failure: (any Error)?
-        /// Set while the transfer waits for `resume`.
-        var interruption: UpstreamFailure?
+        var usesChunks = false
+        var isCounted = false
     }
 
     let delta: DeltaCandidate.Accepted
     private let demand: Watched<DownloadDemand>
     private let report: @Sendable (DeltaPlan.Event) -> Void
     private let context: DeltaContext
+    private let stream: RebuiltStream
+    private let requests: SenderRequests
+    private let chunks: ChunkExchange?
     private let state = Watched(State())
     private let task = Mutex<Task<Void, Never>?>(nil)
 
-    /// - Parameter report: receives the events `basesChosen` and `completed`.
+    /// - Parameter report: receives events that have no effects.
     init(
         _ delta: DeltaCandidate.Accepted, demand: Watched<DownloadDemand>, _ context: DeltaContext,
         report: @escaping @Sendable (DeltaPlan.Event) -> Void
@@ -43,8 +40,16 @@ final class DeltaDownload: Sendable {
         self.demand = demand
         self.context = context
         self.report = report
+        stream = RebuiltStream(clock: context.clock)
+        let requests = SenderRequests(
+            channel: delta.channel, request: delta.request, stream: stream, demand: demand,
+            clock: context.clock)
+        self.requests = requests
+        chunks = delta.chunks.map {
+            ChunkExchange(of: delta.target, among: delta.bases, $0, requests, context)
+        }
         let running = Task {
-            do { try await run() } catch { state.update { $0.failure = error } }
+            do { try await run() } catch { stream.fail(error) }
             // The base's temporary files take space that the rest of the layer may need.
             state.update { $0.prepared = nil }
         }
@@ -59,53 +64,81 @@ final class DeltaDownload: Sendable {
     /// Stops the work. An incomplete delta stays on disk.
     func stop() {
         // After its last bytes, the download only records its result.
-        if state.value.wanted < target.size { task.withLock { $0 }?.cancel() }
+        if stream.rebuilt < target.size || stream.wanted < target.size { task.withLock { $0 }?.cancel() }
     }
 
     func waitUntilStopped() async { await task.withLock { $0 }?.value }
 
     /// The number of bytes that the delta has yielded.
-    var rebuilt: Int64 { state.value.rebuilt }
-    /// The number of bytes of the delta that have crossed the link.
-    var received: Int64 { state.value.received }
+    var rebuilt: Int64 { stream.rebuilt }
+    /// The bytes of the delta or the chunks that have crossed the link.
+    var transferred: SourceMeter.Reduction {
+        let state = state.value
+        return state.usesChunks
+            ? .init(.chunks, received: chunks?.senders ?? [:])
+            : .init(.delta, received: [channel.id: state.received])
+    }
 
-    func resume() { state.update { $0.interruption = nil } }
+    func resume() { stream.resume() }
 
     /// Returns the next bytes from `offset`, or nil if none are ready in time.
     /// - Throws: `UpstreamFailure` if the transfer is interrupted until `resume`. Any other error is final.
     func bytes(from offset: Int64, plainBytes: Int64 = 0, within timeout: Duration) async throws -> [UInt8]? {
-        state.update { state in
-            state.wanted = offset
-            state.plainBytes = plainBytes
-            if let (start, bytes) = state.ready, start + Int64(bytes.count) <= offset { state.ready = nil }
-        }
-        let now = try await state.wait(within: timeout, clock: clock) {
-            $0.ready != nil || $0.failure != nil || $0.interruption != nil
-        }
-        if let (start, bytes) = now.ready {
-            guard start <= offset else { throw WholeLayerReason.resumed }
-            state.update { ($0.ready, $0.wanted) = (nil, start + Int64(bytes.count)) }
-            return start == offset ? bytes : Array(bytes[Int(offset - start)...])
-        }
-        if let failure = now.failure {
-            throw (failure as? UpstreamFailure).map { DeltaError.failed("\($0)") } ?? failure
-        }
-        if let interruption = now.interruption { throw interruption }
-        return nil
+        state.update { $0.plainBytes = plainBytes }
+        return try await stream.bytes(from: offset, within: timeout)
+    }
+
+    /// Counts the layer as rebuilt, once.
+    /// - Parameter size: the size of the delta, if parts of it came from an earlier transfer.
+    func complete(size: Int64? = nil, isOpaque: Bool = false) {
+        guard !state.update({ exchange(&$0.isCounted, with: true) }) else { return }
+        let transferred = transferred
+        report(.completed(transferred))
+        context.count(
+            delta: size ?? transferred.bytes, plainBytes: state.value.plainBytes, of: target,
+            isOpaque: isOpaque,
+            isOfChunks: transferred.method == .chunks)
     }
 
     private func run() async throws {
         context.store.postponeIndexing()
-        var (request, status) = (delta.request, delta.status)
+        do { return try await run(delta.request, delta.status) } catch let refusal as MissingBase {
+            report(.seeksChunks)
+            state.update { $0.prepared = nil }
+            let found = try await chunks?.findBases(after: delta.summaryReply) {
+                // A peer that is still downloading the layer already passes its plain bytes on.
+                if !channel.isUpstream, !context.prefersFewerBytes { report(.doubted(size: target.size)) }
+            }
+            if let chunks, let (summary, choice) = found, !choice.bases.isEmpty {
+                state.update { $0.usesChunks = true }
+                report(.basesChosen)
+                return try await chunks.run(summary, choice) { bytes, end in
+                    if end == target.size { complete() }
+                    try await stream.yield(bytes, upTo: end)
+                }
+            }
+            guard chunks != nil, delta.recompresses, refusal.reason != .resumed else {
+                throw found != nil && refusal.reason == .baseUnavailable ? .unrelated : refusal.reason
+            }
+        }
+        let plain = DeltaRequest(
+            target: target.name, bases: [], effort: delta.request.effort, format: .newest)
+        do { try await run(plain, .fetching) } catch let refusal as MissingBase { throw refusal.reason }
+    }
+
+    /// - Throws: `MissingBase` before any bytes are rebuilt.
+    private func run(_ offer: DeltaRequest, _ first: DeltaStatus) async throws {
+        var (request, status) = (offer, first)
         let preparing = Task {
-            if delta.status == .fetching { await prepareLikelyBase(delta.request.format) }
+            if first == .fetching, !offer.bases.isEmpty { await prepareLikelyBase(offer.format) }
         }
         defer { preparing.cancel() }
         var wait = SenderWait(for: target, isLinkLimited: context.isLinkLimited, now: clock.now)
         var poll = LongPoll(clock: clock)
         while status.bases == nil {
-            try await pause(after: status, &wait, &poll)
-            status = try await retrying { [request] in
+            if let refusal = MissingBase(status) { throw refusal }
+            try await requests.pause(after: status, &wait, &poll)
+            status = try await requests.retrying { [request] in
                 try await self.status(of: request, after: 0, isRetry: $0)
             }
         }
@@ -153,9 +186,11 @@ final class DeltaDownload: Sendable {
     private func status(of request: DeltaRequest, after size: Int64, isRetry: Bool) async throws
         -> DeltaStatus
     {
+        let prefersChunks = chunks != nil && size == 0 && !context.prefersFewerBytes
         let ask = { @Sendable [channel] (poll: StatusPoll) in
             var request = request
             request.poll = poll
+            request.poll.prefersChunks = prefersChunks
             return try DeltaStatus(parsing: try await channel.call(.status(after: size), request).bytes)
         }
         if !isRetry, demand.value == .background,
@@ -164,45 +199,6 @@ final class DeltaDownload: Sendable {
             return status
         }
         return try await ask(StatusPoll(briefFor: demand.value))
-    }
-
-    /// Waits until the next request is due, after a status without new bytes.
-    /// - Throws: `WholeLayerReason` if the delta is not worth waiting for.
-    private func pause(after status: DeltaStatus, _ wait: inout SenderWait, _ poll: inout LongPoll)
-        async throws
-    {
-        switch wait.next(after: status, demand: demand.value, now: clock.now) {
-        case .giveUp(let reason): throw reason
-        case .ask(let backoff):
-            // Sites that were refused together must not return together.
-            try await demand.wait(within: backoff * Double.random(in: 0.5...1), clock: clock) {
-                $0 == .client
-            }
-            try await poll.waitForTurn()
-        }
-    }
-
-    /// Repeats `body` after each interruption, once the reader has asked to resume.
-    private func retrying<Value>(_ body: (_ isRetry: Bool) async throws -> Value) async throws -> Value {
-        var refusals = 0
-        var isRetry = false
-        while true {
-            do { return try await body(isRetry) } catch let failure as UpstreamFailure {
-                switch SenderFailure(failure) {
-                case .unsupported: throw failure
-                case .overloaded where demand.value != .client:
-                    if await channel.servesLayer(delta.request) { refusals += 1 }
-                case .unable, .overloaded: refusals += 1
-                case .unreachable: break
-                }
-                try Task.checkCancellation()
-                // The sender is there, but keeps failing.
-                guard refusals <= 2 else { throw failure }
-                isRetry = true
-                state.update { $0.interruption = failure }
-                try await state.wait { $0.interruption == nil }
-            }
-        }
     }
 
     private func receive(
@@ -214,8 +210,9 @@ final class DeltaDownload: Sendable {
         var wait = wait
         var poll = LongPoll(clock: clock)
         var isComplete = false
+        var isChecked = channel.isUpstream || context.prefersFewerBytes || file.size > 0
         while !isComplete {
-            isComplete = try await retrying { isRetry in
+            isComplete = try await requests.retrying { isRetry in
                 let status =
                     if let status = known.take() { status } else {
                         try await self.status(of: request, after: file.size, isRetry: isRetry)
@@ -223,17 +220,35 @@ final class DeltaDownload: Sendable {
                 guard case .available(let size, let isComplete, _, let tail) = status,
                     size > file.size || isComplete
                 else {
-                    try await pause(after: status, &wait, &poll)
+                    try await requests.pause(after: status, &wait, &poll)
                     return false
                 }
                 guard size <= target.size + target.size / 8 + 1 << 20 else { throw DeltaError.tooLarge }
                 guard size >= file.size else {
                     throw DeltaError.failed("the sender now has a different delta")
                 }
+                if !isChecked, size >= TargetLayer.smallLimit {
+                    isChecked = true
+                    if size > 2 * file.size { try await checkSimilarity(request, isComplete ? size : nil) }
+                }
                 if size > file.size { try await append(upTo: size, tail: tail, request, to: file) }
                 wait.recordProgress(at: clock.now)
                 return isComplete
             }
+        }
+    }
+
+    /// Abandons a peer's delta that begins with much new data and saves nothing, because the plain bytes can come from
+    /// all holders, and from a faster source.
+    /// - Parameter size: the size of the complete delta.
+    private func checkSimilarity(_ request: DeltaRequest, _ size: Int64?) async throws {
+        guard !target.isUncompressed else { return }
+        if let size {
+            guard target.isSaved(byDeltaOf: size) else { throw WholeLayerReason.unrelated }
+        } else if !bases.contains(where: { $0.holder != nil && request.bases.contains($0.name) }),
+            try await chunks?.findBases()?.choice.bases.isEmpty == true
+        {
+            throw WholeLayerReason.unrelated
         }
     }
 
@@ -282,7 +297,7 @@ final class DeltaDownload: Sendable {
         let header = try await frames.header(of: target.name.digest)
         guard header.size == target.size else { throw DeltaError.wrongSubject }
         let used = header.bases.compactMap { digest in bases.first { $0.name.digest == digest } }
-        try await withBases(used[...], []) { bases in
+        try await context.withBases(used[...], prepared: state.value.prepared) { bases in
             try await context.decoders(for: target).withPermit {
                 var decoder = try DeltaDecoder(
                     header, bases: bases,
@@ -290,50 +305,17 @@ final class DeltaDownload: Sendable {
                 defer { decoder.cancel() }
                 while let bytes = try await decoder.next(from: { try await frames.next(waits: $0) }) {
                     context.store.postponeIndexing()
-                    let end = decoder.position
                     try Task.checkCancellation()
-                    state.update { $0.rebuilt = end }
-                    if end == target.size {
-                        report(.completed)
-                        context.count(
-                            delta: file.size, plainBytes: state.value.plainBytes, of: target,
-                            isOpaque: header.isOpaque)
+                    if decoder.position == target.size {
+                        complete(size: file.size, isOpaque: header.isOpaque)
                     }
-                    try await state.wait { $0.ready == nil }
-                    state.update { if $0.wanted < end { $0.ready = (end - Int64(bytes.count), bytes) } }
+                    try await stream.yield(bytes, upTo: decoder.position)
                 }
             }
         }
     }
+}
 
-    /// Opens the bases. One that a peer has is copied to a temporary file, and is not cached.
-    private func withBases(
-        _ rest: ArraySlice<BaseCandidate>, _ opened: [BaseLayer], _ body: ([BaseLayer]) async throws -> Void
-    ) async throws {
-        guard let base = rest.first else { return try await body(opened) }
-        let (digest, store) = (base.name.digest, context.store)
-        if let layer = state.value.prepared, layer.digest == digest {
-            return try await withBases(rest.dropFirst(), opened + [layer], body)
-        }
-        if let layer = try await context.open(digest) {
-            return try await withBases(rest.dropFirst(), opened + [layer], body)
-        }
-        guard let holder = base.holder,
-            let copy = await context.peers?.body(
-                ContentRequest(.blob(digest), under: base.name.reference), at: holder)
-        else { throw WholeLayerReason.noBase }
-        let ingest = try await store.beginIngest(size: base.size)
-        do {
-            try await copy.run(into: ingest) { 0 }
-            _ = try await ingest.seal(as: digest)
-            let object = StoredObject(
-                digest: digest, size: base.size, body: .file(ingest.slice(0..<base.size).file))
-            let layers = store.sources(of: object).map { [BaseLayer(digest, blob: $0.blob)] } ?? []
-            try await withBases(rest.dropFirst(), opened + layers, body)
-            await ingest.abandon()
-        } catch {
-            await ingest.abandon()
-            throw error
-        }
-    }
+extension SourceMeter.Reduction {
+    var bytes: Int64 { received.values.reduce(0, +) }
 }

@@ -1,3 +1,4 @@
+import PeerExchange
 import PullThrough
 
 /// Decides whether one blob arrives as a delta, and counts the reason once if it does not. `LayerFetch` reports the
@@ -22,6 +23,10 @@ struct DeltaPlan: Sendable {
         case accepted(isPrivate: Bool)
         /// There is no delta. The reason is nil for a blob that is not a layer.
         case declined(WholeLayerReason?)
+        /// The sender has no base, and the receiver looks for chunks.
+        case seeksChunks
+        /// The sender is late, so plain bytes arrive until bases are chosen.
+        case doubted(size: Int64)
         case basesChosen
         /// The client has waited as long as it can for the choice among unlikely bases.
         case waitedForBases
@@ -32,7 +37,7 @@ struct DeltaPlan: Sendable {
         case receivedPlain(Range<Int64>, at: ContinuousClock.Instant)
         case receivedRebuilt(at: ContinuousClock.Instant)
         /// The delta has yielded the layer's last byte, and has been counted.
-        case completed
+        case completed(SourceMeter.Reduction)
         /// The sender is unreachable, and another one may continue the delta.
         case changeSender
         case deltaFailed(WholeLayerReason)
@@ -68,9 +73,10 @@ struct DeltaPlan: Sendable {
     private(set) var isServedAsPublic = false
     private(set) var plainBytes: Int64 = 0
     private(set) var isFromNeighbors = false
+    private(set) var seeksChunks = false
+    private(set) var reduction: SourceMeter.Reduction?
     private var hasOnlyUnlikelyBases = false
     private var isOutpaced = false
-    private var isComplete = false
     private var lastDelivery: ContinuousClock.Instant
 
     init(now: ContinuousClock.Instant) { lastDelivery = now }
@@ -83,7 +89,9 @@ struct DeltaPlan: Sendable {
         }
     }
 
-    /// Whether the sender will probably find no base, and has not said so yet.
+    private var isComplete: Bool { reduction != nil }
+
+    /// Whether there is probably no base, and that is not settled yet.
     var isDoubtful: Bool { hasOnlyUnlikelyBases && isRebuilding }
 
     @discardableResult
@@ -102,6 +110,8 @@ struct DeltaPlan: Sendable {
             phase = .delta(isPrivate: isPrivate)
             return [.startDownload]
         case (.undecided, .declined(let reason)), (.requesting, .declined(let reason)): phase = .whole(reason)
+        case (.delta, .seeksChunks): seeksChunks = true
+        case (.delta, .doubted(let size)): (pacedSize, hasOnlyUnlikelyBases) = (size, true)
         case (.delta, .basesChosen): hasOnlyUnlikelyBases = false
         case (_, .waitedForBases) where !isDoubtful: pacedSize = nil
         case (_, .interrupted) where !isDoubtful: pacedSize = nil
@@ -113,7 +123,7 @@ struct DeltaPlan: Sendable {
             lastDelivery = now
             if range.upperBound == pacedSize { return handle(.abandon(.fastLink)) }
         case (_, .receivedRebuilt(let now)): lastDelivery = now
-        case (.delta, .completed): isComplete = true
+        case (.delta, .completed(let result)): reduction = result
         case (.delta, .changeSender) where !isComplete && pacedSize == nil:
             phase = .undecided
             return [.stopDownload]
@@ -125,8 +135,10 @@ struct DeltaPlan: Sendable {
         case (_, .outpaced): isOutpaced = true
         case (.undecided, .askedNeighbors): isFromNeighbors = true
         case (_, .leftNeighbors) where isFromNeighbors:
-            defer { self = DeltaPlan(now: lastDelivery) }
-            return finish(counting: nil)
+            let (effects, result) = (finish(counting: nil), reduction)
+            self = DeltaPlan(now: lastDelivery)
+            reduction = result
+            return effects
         case (_, .ended): return finish(counting: nil)
         default: break
         }

@@ -2,6 +2,7 @@ import ChunkStore
 import LayerDelta
 import NIOCore
 import OCI
+import PeerExchange
 import PullThrough
 import RegistryCore
 import Support
@@ -20,6 +21,8 @@ actor LayerFetch: LayerTransfer {
     private let earlyReply: DeltaCandidate.EarlyReply?
     private let demand: Watched<DownloadDemand>
     private let plan: Watched<DeltaPlan>
+    private let chunkBases: ChunkBases
+    private let partial: PartialDownload
 
     // What the plan's effects work with.
     private var candidate: DeltaCandidate?
@@ -34,13 +37,16 @@ actor LayerFetch: LayerTransfer {
 
     init(
         _ name: LayerName, size: Int64?, isPublic: Bool, from sources: [Fallback<LayerSource>],
-        demand: Watched<DownloadDemand>, _ context: DeltaContext, bases: [BaseCandidate]? = nil,
-        earlyReply: DeltaCandidate.EarlyReply? = nil
+        demand: Watched<DownloadDemand>, _ context: DeltaContext, _ chunkBases: ChunkBases,
+        bases: [BaseCandidate]? = nil, earlyReply: DeltaCandidate.EarlyReply? = nil,
+        partial: PartialDownload = PartialDownload()
     ) {
         self.name = name
         self.size = size
         self.isPublic = isPublic
         self.context = context
+        self.chunkBases = chunkBases
+        self.partial = partial
         layerSources = sources
         zipBases = bases
         self.earlyReply = earlyReply
@@ -59,7 +65,10 @@ actor LayerFetch: LayerTransfer {
     nonisolated var isDoubtful: Bool { plan.value.isDoubtful }
     nonisolated var isPaced: Bool { plan.value.pacedSize != nil }
     nonisolated var isUndecided: Bool { plan.value.phase == .undecided }
+    nonisolated var reduction: SourceMeter.Reduction? { plan.value.reduction }
     private var clock: any MonotonicClock { context.clock }
+
+    nonisolated func note(partial ingest: Ingest?) { partial.ingest = ingest }
 
     func end() async {
         context.noteEndOfDownload()
@@ -92,7 +101,8 @@ actor LayerFetch: LayerTransfer {
             case .rememberFailure:
                 let expiry = clock.now + .seconds(3600)
                 context.failures.withLock { $0.set((), for: name.digest, until: expiry) }
-            case .count(let reason): context.count(reason, name)
+            // A zip without another version is not expected to have a delta.
+            case .count(let reason): if zipBases?.isEmpty != true { context.count(reason, name) }
             }
         }
         if case .whole = plan.value.phase { lease = nil }
@@ -115,12 +125,14 @@ actor LayerFetch: LayerTransfer {
         return target
     }
 
-    /// Starts a delta over the first channel that offers one.
-    /// - Parameter supply: the peers that send plain bytes, if the last channel leads to one of them.
+    /// Starts a delta or a chunk exchange over the first channel that offers one.
+    /// - Parameters:
+    ///   - supply: the peers that send plain bytes, if the last channel leads to one of them.
+    ///   - isOpen: whether plain bytes are arriving already.
     /// - Throws: if no sender could be reached. The decision is then still open.
     private func decide(
         size: Int64?, from offset: Int64, isPublic: Bool, over channels: [any DeltaChannel],
-        supply: PeerSupply? = nil
+        supply: PeerSupply? = nil, isOpen: Bool = false
     ) async throws(UpstreamFailure) {
         guard plan.value.phase == .undecided else { return }
         do {
@@ -131,54 +143,34 @@ actor LayerFetch: LayerTransfer {
             measuresLink = !target.isSmall
             // Background transfers yield to clients, so they do not count toward a client's share of the link.
             if measuresLink, context.isClientWaiting { use = SenderLink.Use(link, size: target.size) }
-            let settings = context.settings.withLock { $0 }
-            guard settings.isEnabled else { throw WholeLayerReason.disabled }
-            let now = clock.now
-            if context.failures.withLock({ $0.value(for: name.digest, now: now) != nil }) {
-                throw WholeLayerReason.failed
-            }
-            if offset > target.size / 2, await !context.cache.hasPartial(of: name.digest) {
-                throw WholeLayerReason.resumed
-            }
-            var bases =
-                if let zipBases { zipBases } else {
-                    await context.affordable(
-                        context.finder.bases(for: target, includesPrivate: !isPublic, searchesWidely: true),
-                        for: target)
-                }
-            context.wholeLayers.begin(target, hasBase: bases.contains { $0.rank != .other })
-            lease = context.store.lease(bases: bases.filter { $0.rank == .likely }.map(\.name.digest))
+            var found = try await findCandidate(for: target, from: offset, isPublic: isPublic, over: channels)
+            let hasLikelyBase = found.bases.contains { $0.rank == .likely }
+            lease = context.store.lease(bases: found.bases.filter { $0.rank == .likely }.map(\.name.digest))
+            let isOpen = isOpen || plan.value.isFromNeighbors
             let mayPace =
-                !target.isSmall && (plan.value.isFromNeighbors || !context.prefersFewerBytes)
-                && (!bases.isEmpty || target.isUncompressed)
-            let hasLikelyBase = bases.contains { $0.rank == .likely }
-            if mayPace, supply != nil {
-                // A similar size is too weak a reason to leave the other holders idle, so the sender compares these.
-                for index in bases.indices
-                where bases[index].rank == .likely && bases[index].name.repository != name.repository {
-                    bases[index].rank = .other
-                }
-            }
-            let found = DeltaCandidate(
-                target: target, bases: bases, settings: settings, channels: channels, earlyReply: earlyReply)
+                !target.isSmall && (isOpen || !context.prefersFewerBytes)
+                && (!found.bases.isEmpty || found.chunks != nil || target.isUncompressed)
+            if mayPace, supply != nil { found.doubtOtherRepositories() }
             candidate = found
-            let areUnlikely = mayPace && !target.isUncompressed && bases.allSatisfy { $0.rank == .other }
+            let areUnlikely =
+                mayPace && !target.isUncompressed && found.bases.allSatisfy { $0.rank == .other }
             let rate = supply?.linkRate
-            if let supply, areUnlikely || mayPace && supply.body.remoteHolder == nil {
+            if mayPace && isOpen || areUnlikely && (supply != nil || found.bases.isEmpty) {
+                // Plain bytes begin at once.
                 handle(.pace(size: target.size, hasOnlyUnlikelyBases: true))
+                guard !isOpen, let rate, rate < link.slowRate else { return }
                 handle(.wantDelta)
-                // On a slow link, the plain bytes that arrive during the choice can be most of the transfer.
-                if hasLikelyBase, supply.body.remoteHolder != nil, rate ?? .infinity < link.slowRate {
-                    try? await wait(within: link.allowance(for: target.size, isSlow: true)) { !$0.isDoubtful }
-                    handle(.waitedForBases)
-                }
+                // On a slow link, those that arrive during the choice could be most of the transfer.
+                guard hasLikelyBase else { return }
+                try? await wait(within: link.allowance(for: target.size, isSlow: true)) { !$0.isDoubtful }
+                handle(.waitedForBases)
             } else if mayPace, await channel.needsPacing(found.probe, over: link, knownRate: rate) {
                 handle(.pace(size: target.size, hasOnlyUnlikelyBases: areUnlikely))
             } else if areUnlikely {
                 // Plain bytes begin if the sender has not chosen bases in time.
                 handle(.pace(size: target.size, hasOnlyUnlikelyBases: true))
                 handle(.wantDelta)
-                try? await wait(within: link.allowance(for: target.size)) { !$0.isDoubtful }
+                try? await wait(within: link.allowance(for: target.size)) { !$0.isDoubtful || $0.seeksChunks }
                 handle(.waitedForBases)
             } else {
                 try await requestDelta()
@@ -188,8 +180,42 @@ actor LayerFetch: LayerTransfer {
         }
     }
 
+    /// Finds the bases, and decides whether chunks may replace a delta.
+    private func findCandidate(
+        for target: TargetLayer, from offset: Int64, isPublic: Bool, over channels: [any DeltaChannel]
+    ) async throws(WholeLayerReason) -> DeltaCandidate {
+        var settings = context.settings.withLock { $0 }
+        guard settings.isEnabled else { throw .disabled }
+        let now = clock.now
+        if context.failures.withLock({ $0.value(for: name.digest, now: now) != nil }) { throw .failed }
+        // A delta begins at the start of the layer, whereas chunks that have arrived do not cross again.
+        let isLate = offset > target.size / 2 ? await !context.cache.hasPartial(of: name.digest) : false
+        if isLate, target.size - offset < TargetLayer.smallestExchanged { throw .resumed }
+        let isNear = plan.value.isFromNeighbors
+        if isNear { settings.isMetered = false }
+        var bases = zipBases ?? []
+        if zipBases == nil {
+            let all = await context.finder.bases(
+                for: target, includesPrivate: !isPublic, searchesWidely: true)
+            bases = await context.affordable(all.filter { $0.holder == nil || !isNear }, for: target)
+        }
+        context.wholeLayers.begin(target, hasBase: bases.contains { $0.rank != .other })
+        var found = DeltaCandidate(
+            target: target, bases: bases, settings: settings, channels: channels, earlyReply: earlyReply)
+        if bases.isEmpty ? chunkBases.mayExist(for: target) : target.size >= TargetLayer.smallestExchanged {
+            found.chunks = ChunkExchange.Options(
+                finder: chunkBases, includesPrivate: !isPublic, borrows: !isNear
+            ) { [partial] in partial.ingest }
+            found.skipsDelta = isLate ? .resumed : bases.isEmpty ? .noBase : nil
+        } else if isLate {
+            throw .resumed
+        }
+        return found
+    }
+
     private func requestDelta() async throws {
         candidate?.demand = demand.value
+        candidate?.prefersChunks = !context.prefersFewerBytes
         guard let accepted = try await candidate?.request(isServedAsPublic: plan.value.isServedAsPublic)
         else { return }
         handle(.accepted(isPrivate: accepted.isPrivate), accepted)
@@ -205,7 +231,7 @@ actor LayerFetch: LayerTransfer {
 
     /// The bytes that the delta has yielded and taken; nil if the rest must be fetched whole.
     var progress: (rebuilt: Int64, received: Int64)? {
-        isRebuilding ? (download?.rebuilt ?? 0, download?.received ?? 0) : nil
+        isRebuilding ? (download?.rebuilt ?? 0, download?.transferred.bytes ?? 0) : nil
     }
 
     /// Returns the next bytes from the delta, or nil if the rest must be fetched whole.
@@ -269,7 +295,8 @@ actor LayerFetch: LayerTransfer {
         }
         try await decide(size: size, from: offset, isPublic: isPublic, over: channels)
         if let range = pacedRange(from: offset), candidate?.channels.first?.name == plain.name {
-            return try await openPaced(plain, range, since: start)
+            return paced(
+                try await plain.open(from: offset, to: nil, validator: nil), plain, range, since: start)
         }
         if let download, download.delta.channel.name == plain.name {
             download.resume()
@@ -292,16 +319,23 @@ actor LayerFetch: LayerTransfer {
         )
     }
 
+    /// Continues a plain response from the start of the blob with chunks, if the zone turns out to have most of them.
+    func accompany(_ response: UpstreamResponse, from source: LayerSource) async -> UpstreamResponse {
+        let start = clock.now
+        try? await decide(size: size, from: 0, isPublic: isPublic, over: source.channels, isOpen: true)
+        return pacedRange(from: 0).map { paced(response, source.plain, $0, since: start) } ?? response
+    }
+
     /// Returns the rest of the layer if a `Pacer` chooses its source.
     private func pacedRange(from offset: Int64) -> Range<Int64>? {
         guard let size = plan.value.pacedSize, isRebuilding, offset < size else { return nil }
         return offset..<size
     }
 
-    private func openPaced(
-        _ plain: any BodySource, _ range: Range<Int64>, since start: ContinuousClock.Instant
-    ) async throws(UpstreamFailure) -> UpstreamResponse {
-        let response = try await plain.open(from: range.lowerBound, to: nil, validator: nil)
+    private func paced(
+        _ response: UpstreamResponse, _ plain: any BodySource, _ range: Range<Int64>,
+        since start: ContinuousClock.Instant
+    ) -> UpstreamResponse {
         let isPrivate = response.metadata.authenticated
         handle(.openedPlain(isPrivate: isPrivate))
         download?.resume()
@@ -341,8 +375,10 @@ actor LayerFetch: LayerTransfer {
     func resume() { download?.resume() }
 
     /// Leaves the rest of the blob, if there is any, to plain bytes.
-    func stopRebuilding() {
+    func stopRebuilding(isComplete: Bool) {
         guard isRebuilding else { return }
+        // The last piece may have arrived plain, long before the delta reached it.
+        if isComplete, let download, download.rebuilt > plan.value.plainBytes { download.complete() }
         handle(.abandon(.fastLink))
     }
 }

@@ -43,7 +43,7 @@ actor PacedReader {
             let step = pacer.next(progress)
             if step != previous { log(step, progress) }
             if step == .plain { break }
-            if step != .measure { await fetch.handle(.wantDelta) }
+            if pacer.wantsDelta(progress) { await fetch.handle(.wantDelta) }
             if step == .delta { stream = nil }
             if let bytes = try await fetch.bytes(from: offset, within: step == .delta ? Self.tick : .zero) {
                 return bytes

@@ -88,7 +88,7 @@ struct PeerFill {
                 isDoubtful: fetch.isDoubtful)
             let step = fetch.isPaced ? pacer.next(progress) : .delta
             if step == .plain { break }
-            if step != .measure { await fetch.handle(.wantDelta) }
+            if step == .delta || pacer.wantsDelta(progress) { await fetch.handle(.wantDelta) }
             if step == .delta {
                 meter = nil
                 await plain.pause()
@@ -118,7 +118,7 @@ struct PeerFill {
                 _ = try await plain.result(within: Self.tick, clock: clock)
             }
         }
-        await fetch.stopRebuilding()
+        await fetch.stopRebuilding(isComplete: ingest.presentCount == supply.size)
     }
 
     private mutating func countPlainBytes(in meter: SenderLink.Stream?) async {

@@ -30,6 +30,19 @@ struct SenderOutage: Error {
     let failure: UpstreamFailure
 }
 
+/// A refusal of a delta after which chunks may still save bytes.
+struct MissingBase: Error {
+    let reason: WholeLayerReason
+
+    init?(_ status: DeltaStatus) {
+        guard case .refused(let reason) = status, [.baseUnavailable, .noBase, .resumed].contains(reason)
+        else {
+            return nil
+        }
+        self.reason = reason
+    }
+}
+
 extension WholeLayerReason {
     /// Creates the reason for a failure of the first request for a delta.
     /// - Throws: the error, if the sender could not be reached.

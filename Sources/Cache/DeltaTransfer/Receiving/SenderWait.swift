@@ -45,7 +45,7 @@ struct SenderWait: Sendable {
         case .queued:
             isQueued = true
             lastProgress = now
-        case .fetching, .available: break
+        case .fetching, .available, .summary: break
         }
         guard demand == .client, !isLinkLimited, isQueued || target.isSmall else {
             clientSince = nil

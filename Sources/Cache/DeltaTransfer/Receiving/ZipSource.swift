@@ -29,6 +29,7 @@ struct ZipSource: HTTPDeltaSource {
         source.longPoll = request.poll.longPollTimeout
         // With the limit of a zip, a held request would occupy a download slot.
         if case .status = action { source.limit = limit }
+        if action.isAboutChunks { source.limit = limit }
         let response = try await source.open(from: offset, to: nil, validator: nil)
         guard response.metadata.contentType == ZipDeltaRoute.contentType else {
             response.body.cancel()

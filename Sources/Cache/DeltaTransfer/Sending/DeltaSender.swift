@@ -26,6 +26,7 @@ package final class DeltaSender: Sendable {
 
     let chooser: BaseChooser
     let jobs: DeltaJobs
+    let chunks: ChunkServer
     /// The efforts that other nodes have requested; nil as long as no site is known.
     let efforts = Mutex<[DeltaEncoder.Effort]?>(nil)
     private let context: DeltaContext
@@ -36,6 +37,7 @@ package final class DeltaSender: Sendable {
         self.context = context
         chooser = BaseChooser(context)
         jobs = DeltaJobs(context)
+        chunks = ChunkServer(context, chooser: chooser)
     }
 
     package var isEnabled: Bool { context.settings.withLock { $0.isEnabled } }
@@ -52,6 +54,25 @@ package final class DeltaSender: Sendable {
 
     /// Answers all held requests now. The receivers ask again.
     func endHolds() { holdGeneration.update { $0 += 1 } }
+
+    /// Answers a request for a summary or for chunks.
+    /// - Parameter target: the availability of the target to the requester.
+    /// - Returns: nil for a range that the reply does not have.
+    package func answer(
+        aboutChunks action: DeltaAction, _ request: DeltaRequest, for requester: DeltaRequester,
+        target: Availability
+    ) async -> [UInt8]? {
+        let digest = request.target.digest
+        switch (action, isEnabled ? target : .unavailable) {
+        case (.summary, .stored): return await chunks.summary(of: digest, for: requester).encoded
+        case (.chunks(let query, let range), .stored):
+            return await chunks.part(
+                range, ofReplyTo: query, about: digest, effort: request.effort, for: requester)
+        case (.chunks(_, let range), _) where range.lowerBound > 0: return nil
+        case (.summary, .fetching): return DeltaStatus.fetching.encoded
+        default: return DeltaStatus.refused(isEnabled ? .baseUnavailable : .sourceHasNoDeltas).encoded
+        }
+    }
 
     /// Returns the request with the bases that can be used, or the status to report instead.
     /// - Parameter target: the availability of the target to the requester.

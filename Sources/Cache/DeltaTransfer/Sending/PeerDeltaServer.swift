@@ -1,4 +1,5 @@
 import ChunkStore
+import LayerDelta
 import PeerExchange
 import Support
 
@@ -8,6 +9,7 @@ struct PeerDeltaServer: Sendable {
     private static let downloadTimeout = Duration.milliseconds(500)
 
     let sender: DeltaSender
+    let bases: ChunkBases
     let context: DeltaContext
     let content: any LocalContent
     let peer: PeerIdentity
@@ -24,6 +26,15 @@ struct PeerDeltaServer: Sendable {
         case .otherImages(let repository):
             let images = await context.finder.images(besides: repository)
             return .ok(images.filter { $0.isPublic || peer.mayHavePrivate }.encoded(withRepositories: true))
+        case .similar(let target, let size, let includesPrivate, let summary):
+            guard let summary = try? ChunkSummary(parsing: summary) else { return .unsupported }
+            let found = await bases.similar(
+                to: TargetLayer(name: target, size: size), summary,
+                includesPrivate: includesPrivate && peer.mayHavePrivate)
+            return .ok(found.encoded)
+        case .delta(let request, .summary): return await answer(aboutChunks: .summary, request)
+        case .delta(let request, .chunks(let query, let range)):
+            return await answer(aboutChunks: .chunks(query, range), request)
         case .delta(_, .padding(let count)): return .ok(Array(repeating: 0, count: count))
         case .delta(let request, .layerBytes(let range)):
             guard let body = await find(request.target),
@@ -37,11 +48,7 @@ struct PeerDeltaServer: Sendable {
             switch await resolve(request) {
             case .ready(let delta): return .ok(await sender.status(of: delta, after: after).encoded)
             case .pending(let status):
-                if status == .fetching {
-                    _ = try? await context.endedDownloads.wait(
-                        within: Self.downloadTimeout, clock: context.clock
-                    ) { $0 != ended }
-                }
+                if status == .fetching { await waitForDownload(after: ended) }
                 return .ok(status.encoded)
             }
         case .delta(let request, .bytes(let range)):
@@ -50,6 +57,20 @@ struct PeerDeltaServer: Sendable {
                 range.upperBound <= file.size
             else { return .notCached }
             return (try? await file.read(range)).map(PeerReply.ok) ?? .notCached
+        }
+    }
+
+    private func answer(aboutChunks action: DeltaAction, _ request: DeltaRequest) async -> PeerReply {
+        let ended = context.endedDownloads.value
+        let target = await availability(of: request.target)
+        if target == .fetching, action == .summary { await waitForDownload(after: ended) }
+        return await sender.answer(aboutChunks: action, request, for: .authenticated, target: target)
+            .map(PeerReply.ok) ?? .notCached
+    }
+
+    private func waitForDownload(after ended: Int) async {
+        _ = try? await context.endedDownloads.wait(within: Self.downloadTimeout, clock: context.clock) {
+            $0 != ended
         }
     }
 

@@ -1,6 +1,7 @@
 import ChunkStore
 import LayerDelta
 import OCI
+import PullThrough
 import Support
 import Synchronization
 
@@ -89,8 +90,18 @@ final class BaseChooser: Sendable {
         else {
             return []
         }
-        var cover = BaseCover(of: target, size: targetSize, effort: key.effort)
-        for (number, candidate) in key.candidates.enumerated() {
+        let cover = await cover(
+            of: target, size: targetSize, effort: key.effort, by: key.candidates, isUrgent: isUrgent)
+        return cover.choose(limit: key.limit).map { key.candidates[$0].name }
+    }
+
+    /// Compares a sketch with the candidates that are stored and worth reading.
+    func cover(
+        of target: LayerSketch, size: Int64, effort: DeltaEncoder.Effort, by candidates: [Candidate],
+        isUrgent: Bool
+    ) async -> BaseCover {
+        var cover = BaseCover(of: target, size: size, effort: effort)
+        for (number, candidate) in candidates.enumerated() where !Task.isCancelled {
             let digest = candidate.name.digest
             let isCached = sketches.withLock { $0.use(digest) != nil }
             guard let size = await context.size(of: digest),
@@ -99,7 +110,18 @@ final class BaseChooser: Sendable {
             else { continue }
             cover.add(number, sketch, size: size, rank: candidate.rank, wasRead: !isCached)
         }
-        return cover.choose(limit: key.limit).map { key.candidates[$0].name }
+        return cover
+    }
+
+    /// Returns a sketch for another node, or nil if the layer cannot be read.
+    /// - Throws: if it is not ready in time. The work continues for the next call.
+    func sketch(of digest: Digest, queueLimit: Int, within timeout: Duration) async throws -> LayerSketch? {
+        if let known = sketches.withLock({ $0.use(digest) }) { return known }
+        guard sketching.count < queueLimit else {
+            try await context.clock.sleep(for: timeout)
+            throw WholeLayerReason.busy
+        }
+        return try await sketching.run(digest, within: timeout) { await self.read(digest, isUrgent: true) }.0
     }
 
     private func sketch(of digest: Digest, isUrgent: Bool) async -> LayerSketch? {

@@ -54,6 +54,9 @@ struct TargetLayer: Sendable {
     /// wait, and its delta does not queue behind those of large layers.
     static let smallLimit: Int64 = 256 << 10
 
+    /// Below this size, in bytes, the requests of a chunk exchange would cost much of what it saves.
+    static let smallestExchanged: Int64 = 32 << 10
+
     var isSmall: Bool { size < Self.smallLimit }
 
     func isSaved(byDeltaOf delta: Int64) -> Bool { delta < size - size / 20 }

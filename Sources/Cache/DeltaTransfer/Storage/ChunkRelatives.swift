@@ -30,7 +30,7 @@ enum ChunkRelatives {
         return found
     }
 
-    private static func name(of reference: Reference) -> LayerName? {
+    static func name(of reference: Reference) -> LayerName? {
         if let zip = ModuleFile(zip: reference.name) { return LayerName(zip, reference.digest) }
         guard let repository = RepositoryKey(reference.name.text)?.value,
             repository.referenceName(of: reference.digest) == reference.name

@@ -133,7 +133,10 @@ final class DeltaContext: Sendable {
 
     /// Counts a delta that has been applied. One that saved next to nothing counts as a whole layer.
     /// - Parameter plainBytes: the bytes of the layer itself that were fetched meanwhile.
-    func count(delta size: Int64, plainBytes: Int64 = 0, of layer: TargetLayer, isOpaque: Bool) {
+    func count(
+        delta size: Int64, plainBytes: Int64 = 0, of layer: TargetLayer, isOpaque: Bool,
+        isOfChunks: Bool = false
+    ) {
         guard layer.isSaved(byDeltaOf: size) else {
             return count(isOpaque ? .unknownEncoder : .unrelated, layer.name)
         }
@@ -142,8 +145,12 @@ final class DeltaContext: Sendable {
         metrics.received.add()
         metrics.deltaBytes.add(Int(size))
         metrics.layerBytes.add(Int(layer.size))
+        if isOfChunks {
+            metrics.chunkExchanges.add()
+            metrics.chunkBytes.add(Int(size))
+        }
         logger.debug(
-            "\(layer.name): a delta of \(size) bytes stood for \(layer.size)")
+            "\(layer.name): \(isOfChunks ? "chunks" : "a delta") of \(size) bytes stood for \(layer.size)")
     }
 }
 
@@ -153,6 +160,7 @@ extension WholeLayerReason {
         case let reason as WholeLayerReason: self = reason
         case DeltaError.noSpace, StoreError.noSpace: self = .noSpace
         case DeltaError.noMemory: self = .noMemory
+        case DeltaError.noSaving: self = .unrelated
         case DeltaError.newerFormat: self = .sourceHasNoDeltas
         default: self = .failed
         }

@@ -55,6 +55,9 @@ package protocol PeerClient: Sendable {
     /// Returns the neighbors that offer a part of a blob from an unfinished download.
     func partials(of ask: ContentRequest) async -> [PartialTransfer]
 
+    /// Returns the peers that are known to have a body, the soonest for `count` bytes first.
+    func holders(of ask: ContentRequest, for count: Int64) async -> [SourceEstimate]
+
     /// The other members, whether or not they are reachable.
     var members: [PeerMember] { get }
 
@@ -85,6 +88,7 @@ extension PeerClient {
     package func partials(of ask: ContentRequest) async -> [PartialTransfer] { [] }
     package var own: PeerName? { nil }
     package var members: [PeerMember] { [] }
+    package func holders(of ask: ContentRequest, for count: Int64) async -> [SourceEstimate] { [] }
     package func body(_ ask: ContentRequest, at peer: PeerName) async -> (any PeerBody)? { nil }
     package func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply? {
         nil
@@ -112,6 +116,10 @@ package struct PeerName: Hashable, Sendable, CustomStringConvertible {
 
     /// Creates the name from a node's key, without the `NodeID` prefix.
     package init(_ node: NodeID) { self.init(String(node.description.dropFirst(NodeID.prefix.count))) }
+
+    var node: NodeID? { try? NodeID(parsing: NodeID.prefix + text) }
+
+    package var source: SourceID { node.map(SourceID.member) ?? .server(description) }
 
     /// The origin of content that only this peer vouches for.
     package var origin: Origin { .peers([text]) }

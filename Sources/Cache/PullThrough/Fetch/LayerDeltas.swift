@@ -1,4 +1,5 @@
 import ChunkStore
+import PeerExchange
 import Support
 import Upstream
 
@@ -27,11 +28,17 @@ package protocol LayerTransfer: Sendable {
     /// Whether much less than the body is likely to cross the link.
     var savesBytes: Bool { get }
 
+    /// Set once the body has been rebuilt.
+    var reduction: SourceMeter.Reduction? { get }
+
     /// How long a node may wait for its first byte on purpose. The peers in its zone wait at least as long for it.
     var firstByteTimeout: Duration { get }
 
     /// Whether to wait until a verified download is committed, because it may be a base.
     func waitsForCommit(of name: ReferenceName, size: Int64) -> Bool
+
+    /// Names the bytes that have arrived so far, whose chunks need not be fetched again.
+    func note(partial: Ingest?)
 
     /// Completes a blob that peers have, from a delta where that is sooner, and with their plain bytes otherwise.
     func fill(_ ingest: Ingest, from supply: PeerSupply) async throws
@@ -41,7 +48,6 @@ package protocol LayerTransfer: Sendable {
 }
 
 extension LayerTransfer {
-    package var savesBytes: Bool { isRebuilding }
     package var firstByteTimeout: Duration { .zero }
 
     package func waitsForCommit(of name: ReferenceName, size: Int64) -> Bool { false }
@@ -80,6 +86,14 @@ public final class DeltaMetrics: MetricGroup {
         "Layers that were fetched from outside the zone, or pushed, without a delta.",
         label: "reason")
     public let computed = Counter("edgenode_layer_deltas_computed_total", "Deltas that this node computed.")
+    public let chunkExchanges = Counter(
+        "edgenode_chunk_exchanges_total",
+        "Layers that were rebuilt from the chunks that this node lacked. They also count as deltas.")
+    public let chunkBytes = Counter(
+        "edgenode_chunk_exchange_bytes_total", "Bytes that this node's completed chunk exchanges transferred."
+    )
+    public let sentChunkBytes = Counter(
+        "edgenode_chunk_exchange_sent_bytes_total", "Bytes of chunks and their lists that this node sent.")
 
     public init() {}
 }

@@ -58,6 +58,7 @@ extension Transfer {
             let supply = PeerSupply(
                 body: nodes, size: size, isPublic: !download.isPrivate, meter: download.coordinator.meter,
                 received: received, fetchPlain: fetchPlain)
+            layer.note(partial: ingest)
             try await layer.fill(ingest, from: supply)
         }
         download.state.withLock { state in

@@ -20,6 +20,7 @@ extension Transfer {
             // One byte shows that the source serves this client and accepts ranges. The neighbors' bytes follow it.
             if await download.partials.find(for: download, having: ingest) { gapEnd = attempt.from + 1 }
         }
+        download.layer?.note(partial: ingest)
         let asked = ContinuousClock.now
         do throws(UpstreamFailure) {
             let answer =

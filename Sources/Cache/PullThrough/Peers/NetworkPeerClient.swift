@@ -119,6 +119,10 @@ package final class NetworkPeerClient: PeerClient {
         await network.partials(of: request)
     }
 
+    package func holders(of request: ContentRequest, for count: Int64) async -> [SourceEstimate] {
+        await network.holders(of: request, for: count)
+    }
+
     package var members: [PeerMember] {
         let own = network.gossip.credentials
         // A node leaves whenever it stops cleanly, and it still has its replicas then.
@@ -146,10 +150,6 @@ package final class NetworkPeerClient: PeerClient {
         guard let node = peer.node else { return }
         network.sentBadData(node, what: what)
     }
-}
-
-extension PeerName {
-    fileprivate var node: NodeID? { try? NodeID(parsing: NodeID.prefix + text) }
 }
 
 /// A body that is fetched from peers.

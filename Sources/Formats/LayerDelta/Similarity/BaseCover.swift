@@ -44,6 +44,9 @@ package struct BaseCover: Sendable {
         self.size = Double(size) * (effort == .high ? 4 : 1)
     }
 
+    /// The share of the target that no useful candidate has.
+    package var missing: Double { union.missing }
+
     /// Returns whether to read a layer that has no sketch yet. Both the possible saving and the chance of finding it
     /// shrink with the share that is still missing, so an ordinary update reads little besides its likely base.
     package func isWorthReading(size layerSize: Int64, rank: Rank) -> Bool {
