@@ -55,10 +55,11 @@ let package = Package(
             exclude: ["Service", "wire-formats.md"],
             swiftSettings: settings
         ),
+        .target(name: "FetchPlanning", dependencies: ["Gossip"], swiftSettings: settings),
         .target(
             name: "PeerExchange",
             dependencies: [
-                "Support", "Deflate", "ChunkStore", "Gossip", "CCipher", "CSodium",
+                "Support", "Deflate", "ChunkStore", "Gossip", "FetchPlanning", "CCipher", "CSodium",
                 .product(name: "NIOCore", package: "swift-nio"),
             ],
             sources: [
@@ -71,7 +72,7 @@ let package = Package(
         .target(
             name: "WireChecks",
             dependencies: [
-                "Support", "Deflate", "Gossip", "PeerExchange",
+                "Support", "Deflate", "Gossip", "FetchPlanning", "PeerExchange",
                 .product(name: "NIOCore", package: "swift-nio"),
             ],
             swiftSettings: settings

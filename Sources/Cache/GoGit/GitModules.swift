@@ -90,6 +90,10 @@ package final class GitModules: UpstreamTransport {
 
     package func isReceiving(from origin: UpstreamOrigin) -> Bool { http.isReceiving(from: origin) }
 
+    package func directAddress(of origin: UpstreamOrigin) async -> NetworkAddress? {
+        await http.directAddress(of: origin)
+    }
+
     package func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
         guard request.url.origin.scheme == .git else { return try await http.get(request) }
         if request.isProbe { return UpstreamResponse(metadata: UpstreamMetadata(), body: MemoryBody([])) }

@@ -5,8 +5,9 @@ package import Gossip
 ///
 /// Sources are tried in the order of their `SourceRanking`, which normally starts with the members of this zone that
 /// have or are fetching the content. Only the member that gets the lease from the content's owners fetches from
-/// another zone or upstream; the rest of the zone follows it, so that each byte crosses the WAN once. Leases are
-/// advisory: a node that gets no timely response fetches the content itself.
+/// another zone or upstream; the rest of the zone follows it, so that each byte crosses the WAN once. That member
+/// in turn follows another zone that is fetching the content. Leases are advisory: a node that gets no timely response
+/// fetches the content itself.
 package struct SourceSelection: Sendable {
     package typealias Instant = ContinuousClock.Instant
 
@@ -15,6 +16,8 @@ package struct SourceSelection: Sendable {
         case find([NodeID])
         /// Request the lease from the content's owners.
         case askOwners(suspecting: NodeID?)
+        /// Claim the cluster's lease, or look at the latest answer to that claim.
+        case askZones
         case wait(Duration)
         case upstream
     }
@@ -27,12 +30,16 @@ package struct SourceSelection: Sendable {
         case denied
         /// - Parameter others: the members that are fetching the content, followed by further holders.
         case owners(OwnerResponse.Lease, others: [NodeID] = [])
+        /// The members of other zones that this one may follow, in order.
+        case zones([FetcherRanking.Choice])
         case done
     }
 
     /// How long a lease holder may take to receive its first bytes: a dozen round trips on a slow WAN link,
     /// as needed by a registry that requires authentication and redirects layer downloads.
     package static let timeout = Duration.seconds(10)
+    /// How long other zones may take in all to receive their first bytes. Their links may be worse than this one.
+    private static let zoneTimeout = Duration.seconds(2)
     /// The bounds of the interval for polling the lease holder, which grows with the time spent waiting.
     private static let pauses = Duration.milliseconds(30)...Duration.milliseconds(250)
     /// After this many lease holders have given up, this node waits for no other.
@@ -65,18 +72,25 @@ package struct SourceSelection: Sendable {
     private var begun: Instant?
     private var isLastLook = false
     private var isOutside = false
+    private let spansZones: Bool
+    private var isGranted = false
+    /// The fetcher of another zone that is being asked, and those that were asked in vain.
+    private var fetcher: FetcherRanking.Choice?
+    private var tried: Set<NodeID> = []
+    private var followedSince: Instant?
 
     /// - Parameters:
     ///   - ranked: the members known to have the content, and any servers, in the order of their ranking.
     ///   - zone: the members of this node's zone.
     ///   - skipsLocalZone: the holders in this zone have failed to deliver the content, or are too slow.
+    ///   - spansZones: whether other zones may be fetching the content from the same upstream.
     ///   - timeout: how long to wait for a lease holder that has no bytes yet.
     package init(
         ranked: [SourceEstimate], zone: Set<NodeID>, skipsLocalZone: Bool = false,
-        timeout: Duration = Self.timeout
+        spansZones: Bool = false, timeout: Duration = Self.timeout
     ) {
         near = ranked.filter { $0.kind == .neighbor }.compactMap(\.id.node)
-        (self.zone, self.timeout) = (zone, timeout)
+        (self.zone, self.spansZones, self.timeout) = (zone, spansZones, timeout)
         self.skipsLocalZone = skipsLocalZone || ranked.first?.kind != .neighbor
         let holders = ranked.prefix { $0.id.node != nil }
         passesHolders = ranked.dropFirst(holders.count).contains { $0.id.node != nil }
@@ -109,12 +123,15 @@ package struct SourceSelection: Sendable {
         case (nil, .start): return skipsLocalZone ? askOwners(now) : .find(near)
         case (.find, .notFound), (.find, .denied):
             if case .notFound(let silent) = event { self.silent.formUnion(silent) }
+            if let fetcher { return leave(fetcher, unlessPending: event != .denied, now) }
             if isOutside || isLastLook { return outside() }
             guard holder != nil else { return askOwners(now) }
             // The holder's request may still be in flight; it has nothing to offer before its first bytes. A
             // denial is final.
             guard case .notFound = event, let begun, now - begun < timeout else { return outside() }
             return .wait(max(Self.pauses.lowerBound, min(Self.pauses.upperBound, (now - begun) / 8)))
+        case (.wait, .done) where isOutside: return .askZones
+        case (.askZones, .zones(let fetchers)): return follow(fetchers, now)
         case (.wait, .done): return .askOwners(suspecting: holder.flatMap { silent.contains($0) ? $0 : nil })
         case (.askOwners, .owners(.leased(let holder), let others)):
             if let last = self.holder, last != holder, !silent.contains(last) { before.insert(last) }
@@ -122,7 +139,9 @@ package struct SourceSelection: Sendable {
             self.holder = holder
             silent.remove(holder)
             return .find(others.filter { zone.contains($0) && ($0 == holder || !near.contains($0)) })
-        case (.askOwners, .owners(_, let others)): return lookOnce(others)
+        case (.askOwners, .owners(let lease, let others)):
+            if case .granted = lease { isGranted = true }
+            return lookOnce(others)
         default: preconditionFailure("\(event) cannot follow \(step.map { "\($0)" } ?? "nothing")")
         }
     }
@@ -144,7 +163,34 @@ package struct SourceSelection: Sendable {
 
     private mutating func outside() -> Step {
         isOutside = true
-        let isCut = silent.count { !zone.contains($0) } >= Self.silentLimit
-        return far.isEmpty || isCut ? .upstream : .find(far.removeFirst())
+        guard silent.count(where: { !zone.contains($0) }) < Self.silentLimit else { return .upstream }
+        return spansZones && isGranted ? .askZones : holdersOrUpstream()
+    }
+
+    private mutating func holdersOrUpstream() -> Step { far.isEmpty ? .upstream : .find(far.removeFirst()) }
+
+    /// Asks one fetcher at a time, because pieces from a zone further ahead would cross some links twice.
+    private mutating func follow(_ fetchers: [FetcherRanking.Choice], _ now: Instant) -> Step {
+        let isLate = followedSince.map { now - $0 >= Self.zoneTimeout } ?? false
+        fetcher = fetchers.first {
+            tried.count < Self.roundLimit && !tried.contains($0.node) && !(isLate && $0.isActive)
+                && ($0.precedesHolders || far.isEmpty)
+        }
+        guard let fetcher else { return holdersOrUpstream() }
+        followedSince = followedSince ?? now
+        return .find([fetcher.node])
+    }
+
+    /// Gives up on a fetcher that has not offered the content, unless its first bytes may still come.
+    private mutating func leave(_ fetcher: FetcherRanking.Choice, unlessPending: Bool, _ now: Instant) -> Step
+    {
+        self.fetcher = nil
+        if silent.contains(fetcher.node) {
+            followedSince = nil
+        } else if unlessPending, fetcher.isActive {
+            return .wait(Self.pauses.lowerBound)
+        }
+        tried.insert(fetcher.node)
+        return outside()
     }
 }

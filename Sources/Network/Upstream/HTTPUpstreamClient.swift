@@ -127,6 +127,13 @@ public final class HTTPUpstreamClient: UpstreamTransport {
 
     public func isReceiving(from origin: UpstreamOrigin) -> Bool { connections.isReceiving(from: origin) }
 
+    public func directAddress(of origin: UpstreamOrigin) async -> NetworkAddress? {
+        guard proxied.proxyClient(to: origin) == nil else { return nil }
+        let addresses = await resolver.addresses(of: origin.host)
+        // The hops of all nodes must be those of one protocol.
+        return addresses.first { $0.bytes.count == 4 } ?? addresses.first
+    }
+
     public func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
         let known = credentials.current
         do throws(UpstreamFailure) { return try await get(request, known) } catch {

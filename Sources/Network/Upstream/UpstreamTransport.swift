@@ -174,10 +174,13 @@ public protocol UpstreamTransport: Sendable {
     func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse
     /// Returns whether responses from `origin` are arriving at this moment.
     func isReceiving(from origin: UpstreamOrigin) -> Bool
+    /// Returns an address of `origin`, or nil if it has none or is reached through a proxy.
+    func directAddress(of origin: UpstreamOrigin) async -> NetworkAddress?
 }
 
 extension UpstreamTransport {
     public func isReceiving(from origin: UpstreamOrigin) -> Bool { false }
+    public func directAddress(of origin: UpstreamOrigin) async -> NetworkAddress? { nil }
 
     /// Checks whether an upstream is up. Any response except 502, 503 and 504 counts as success, and so
     /// does a lack of response while other responses from the upstream are arriving.

@@ -1,5 +1,5 @@
+import FetchPlanning
 import Gossip
-import PeerExchange
 import Testing
 
 /// Whom a body is taken from: what happens on the left, what follows on the right.
@@ -17,12 +17,31 @@ import Testing
         (near, far) = (Array(nodes.prefix(3)), Array(nodes.suffix(3)))
     }
 
+    private let upstream = SourceEstimate(.server("registry.test"), .upstream)
+    private let asking: [Line] = [(.start, .askOwners(suspecting: nil))]
+    private let lease = SourceSelection.Event.owners(.granted(.seconds(3)))
+
+    private func estimate(_ node: NodeID, place: Int? = nil) -> SourceEstimate {
+        SourceEstimate(.member(node), near.contains(node) ? .neighbor : .otherZone, place: place)
+    }
+
+    private func play(
+        holders: [NodeID], localZoneFailed: Bool = false, spansZones: Bool = false, each: Duration = .zero,
+        _ lines: [Line], location: SourceLocation = #_sourceLocation
+    ) {
+        let ranked = SourceRanking().rank(holders.map { estimate($0) } + [upstream], for: 1 << 20)
+        play(
+            SourceSelection(
+                ranked: ranked, zone: Set(near), skipsLocalZone: localZoneFailed, spansZones: spansZones),
+            each: each, lines, location: location)
+    }
+
     /// - Parameter each: the time between two lines.
     private func play(
-        holders: [NodeID], localZoneFailed: Bool = false, each: Duration = .zero, _ lines: [Line],
+        _ plan: SourceSelection, each: Duration = .zero, _ lines: [Line],
         location: SourceLocation = #_sourceLocation
     ) {
-        var plan = SourceSelection(holders: holders, zone: Set(near), localZoneFailed: localZoneFailed)
+        var plan = plan
         var now = Self.start
         for (number, line) in lines.enumerated() {
             let step = plan.next(line.0, now: now)
@@ -87,28 +106,90 @@ import Testing
             ])
     }
 
-    @Test func triesOtherZonesNearestFirst() throws {
-        let (sea, port) = (try Zone("sea"), try Zone("port"))
-        var plan = SourceSelection(
-            holders: far, zone: Set(near), otherZones: [far[0]: sea, far[1]: port, far[2]: sea])
-        #expect(plan.next(.start, now: Self.start) == .askOwners(suspecting: nil))
-        #expect(plan.next(.owners(.granted(.seconds(3))), now: Self.start) == .find([far[0], far[2]]))
-        #expect(plan.next(.notFound(silent: [far[0], far[2]]), now: Self.start) == .find([far[1]]))
-        #expect(plan.next(.notFound(), now: Self.start) == .upstream)
+    @Test func asksOtherZonesTogetherUnlessTheyAreOrdered() {
+        play(holders: far, asking + [(lease, .find(far)), (.notFound(), .upstream)])
+        let ranked = [
+            estimate(far[0], place: 1), estimate(far[2], place: 1), estimate(far[1], place: 2), upstream,
+        ]
+        play(
+            SourceSelection(ranked: ranked, zone: Set(near)),
+            asking + [
+                (lease, .find([far[0], far[2]])), (.notFound(silent: [far[0], far[2]]), .find([far[1]])),
+                (.notFound(), .upstream),
+            ])
     }
 
-    @Test func fallsBackToUpstreamEarlyWhenZonesAreUnreachable() throws {
+    @Test func fallsBackToUpstreamEarlyWhenZonesAreUnreachable() {
         let holders = near + far
-        let zones = try holders.enumerated().map { ($1, try Zone("shop\($0)")) }
-        var plan = SourceSelection(
-            holders: holders, zone: [], otherZones: Dictionary(uniqueKeysWithValues: zones))
-        #expect(plan.next(.start, now: Self.start) == .askOwners(suspecting: nil))
-        var step = plan.next(.owners(.granted(.seconds(3))), now: Self.start)
-        for node in holders.prefix(4) {
-            #expect(step == .find([node]))
-            step = plan.next(.notFound(silent: [node]), now: Self.start)
+        let ordered = holders.enumerated().map { SourceEstimate(.member($1), .otherZone, place: $0 + 1) }
+        play(
+            SourceSelection(ranked: ordered, zone: []),
+            asking + [(lease, .find([holders[0]]))]
+                + (0..<3).map { (.notFound(silent: [holders[$0]]), .find([holders[$0 + 1]])) }
+                + [(.notFound(silent: [holders[3]]), .upstream)])
+        let together = SourceSelection(
+            ranked: holders.map { SourceEstimate(.member($0), .otherZone) }, zone: [])
+        let first = asking + [(lease, .find(holders))]
+        play(together, first + [(.notFound(silent: Array(holders.prefix(4))), .upstream)])
+        play(together, first + [(.notFound(), .find(Array(holders.suffix(2)))), (.notFound(), .upstream)])
+    }
+
+    @Test func passesHoldersThatRankBehindAServer() {
+        let (neighbor, remote) = (estimate(near[0]), estimate(far[0]))
+        let rows: [(ranked: [SourceEstimate], passes: Bool, lines: [Line])] = [
+            ([remote, upstream], false, asking + [(lease, .find([far[0]]))]),
+            ([upstream, remote], true, asking + [(lease, .upstream)]),
+            (
+                [upstream, neighbor], true,
+                asking + [(.owners(.granted(.seconds(3)), others: [near[0]]), .upstream)]
+            ),
+            (
+                [neighbor, upstream, remote], true,
+                [(.start, .find([near[0]])), (.notFound(), .askOwners(suspecting: nil)), (lease, .upstream)]
+            ),
+            (
+                [remote, neighbor, upstream], false,
+                asking + [
+                    (lease, .find([far[0]])), (.notFound(), .find([near[0]])), (.notFound(), .upstream),
+                ]
+            ),
+        ]
+        for row in rows {
+            let plan = SourceSelection(ranked: row.ranked, zone: Set(near))
+            #expect(plan.passesHolders == row.passes)
+            play(plan, row.lines)
         }
-        #expect(step == .upstream)
+    }
+
+    @Test func onlyTheHolderOfTheLeaseAsksOtherZones() {
+        play(holders: [], spansZones: true, asking + [(lease, .askZones), (.zones([]), .upstream)])
+        play(holders: [], spansZones: true, asking + [(.owners(.unreachable), .upstream)])
+    }
+
+    @Test func waitsBrieflyForTheFirstBytesOfAnotherZone() {
+        let zones = SourceSelection.Event.zones([.init(far[1]), .init(far[0])])
+        let first = asking + [(lease, .askZones), (zones, .find([far[1]]))]
+        let waiting: [Line] = [(.notFound(), .wait(.milliseconds(30))), (.done, .askZones)]
+        play(holders: [], spansZones: true, first + waiting + [(zones, .find([far[1]]))])
+        play(holders: [], spansZones: true, each: .seconds(1), first + waiting + [(zones, .upstream)])
+        for end in [SourceSelection.Event.denied, .notFound(silent: [far[1]])] {
+            play(holders: [], spansZones: true, first + [(end, .askZones), (zones, .find([far[0]]))])
+        }
+        // A zone that has released its place gets one more request, because it may have finished.
+        let released = SourceSelection.Event.zones([.init(far[1], isActive: false)])
+        play(
+            holders: [], spansZones: true,
+            first + waiting + [(released, .find([far[1]])), (.notFound(), .askZones), (released, .upstream)])
+    }
+
+    @Test func onlyAZoneOnThePathPrecedesTheHolders() {
+        let zones = SourceSelection.Event.zones([.init(far[1], precedesHolders: true), .init(far[2])])
+        play(
+            holders: [far[0]], spansZones: true,
+            asking + [
+                (lease, .askZones), (zones, .find([far[1]])), (.denied, .askZones), (zones, .find([far[0]])),
+                (.notFound(), .askZones), (zones, .find([far[2]])), (.denied, .askZones), (zones, .upstream),
+            ])
     }
 
     @Test func prefersPreviousLeaseHolderAndOwnerReportedNearHolders() {

@@ -1,3 +1,4 @@
+import FetchPlanning
 import Gossip
 import NIOCore
 import PeerExchange
@@ -20,6 +21,12 @@ extension WireCheck {
             // Long reasons are cut, so only what is written a second time must stay.
             let again = try? PeerReply(parsing: reply.encoded)
             try WireViolation.check(again != nil, "\(reply) cannot be read again")
+        }
+        if let claim = try? ZoneClaim(parsing: bytes) {
+            try WireViolation.check((try? ZoneClaim(parsing: claim.encoded)) == claim, "\(claim) changes")
+        }
+        if let answer = try? ZoneAnswer(parsing: bytes) {
+            try WireViolation.check((try? ZoneAnswer(parsing: answer.encoded)) == answer, "\(answer) changes")
         }
         if let statement = try? SignedStatement(parsing: bytes) {
             try WireViolation.check(statement.size >= 0, "a statement of \(statement.size) bytes")

@@ -33,7 +33,7 @@ import Upstream
         func sentBadData(_ peer: PeerName, what: String) async { named.withLock { $0.append(peer) } }
     }
 
-    private struct Lease: PeerLease { let isLost = false }
+    private final class Lease: PeerLease { let isLost = false }
 
     private struct Nothing: PeerBody {
         struct Gone: Error {}

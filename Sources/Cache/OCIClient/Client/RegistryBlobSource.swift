@@ -18,6 +18,9 @@ package struct RegistryBlobSource: BodySource {
     package var name: String { endpoint.upstream.name }
     /// Whether the endpoint is known to be an edgenode.
     package var isNode: Bool { endpoint.upstream.isParent || connection.nodes.withLock { $0.contains(name) } }
+    package var sharedServer: SharedServer? {
+        isNode ? nil : SharedServer(endpoint.upstream, in: connection.pool)
+    }
 
     /// Returns the endpoint's name for a repository of this registry.
     package func path(of repository: RepositoryName) -> String {

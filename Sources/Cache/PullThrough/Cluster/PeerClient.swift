@@ -168,9 +168,15 @@ package enum PeerChoice: Sendable {
 }
 
 /// The right to fetch an object on behalf of the peers. It lasts until this value is released.
-package protocol PeerLease: Sendable {
+package protocol PeerLease: AnyObject, Sendable {
     /// Whether the lease has since been granted to another node.
     var isLost: Bool { get }
+    /// Records the size under which other zones can follow this node, or nil if they cannot.
+    func offer(size: Int64?)
+}
+
+extension PeerLease {
+    package func offer(size: Int64?) {}
 }
 
 extension UpstreamLease: PeerLease {}
@@ -185,6 +191,8 @@ package protocol PeerBody: Sendable {
     var remoteHolder: PeerName? { get }
     /// The first peer as a source; nil if no server may replace the peers.
     var estimate: SourceEstimate? { get }
+    /// Set if the peer fetches the body for another zone, or has just done so.
+    var following: PeerNetwork.Following? { get }
 
     /// Writes the missing bytes into `ingest`, in any order, verifying each piece against the signed list.
     ///
@@ -200,6 +208,7 @@ package protocol PeerBody: Sendable {
 extension PeerBody {
     package var remoteHolder: PeerName? { nil }
     package var estimate: SourceEstimate? { nil }
+    package var following: PeerNetwork.Following? { nil }
     package func orderedReader(from offset: Int64) -> OrderedReader? { nil }
 }
 

@@ -4,6 +4,8 @@ import Upstream
 public protocol BodySource: Sendable {
     /// The name of the source in logs and references.
     var name: String { get }
+    /// The server, if it is an upstream that nodes of other zones may fetch the same body from.
+    var sharedServer: SharedServer? { get }
     /// Requests the body from `offset`, up to `end` (exclusive) if given.
     /// - Parameter validator: if set, a range is returned only if the resource still has this strong
     ///   validator.
@@ -17,7 +19,21 @@ public protocol BodySource: Sendable {
     func sentBadData()
 }
 
+/// An upstream, and the transport through which this node reaches it.
+public struct SharedServer: Sendable {
+    let origin: UpstreamOrigin
+    let transport: any UpstreamTransport
+
+    /// Returns nil for a parent, which already fetches once for its children, and for a Git repository.
+    package init?(_ upstream: Upstream, in pool: UpstreamPool) {
+        guard !upstream.isParent, upstream.base.origin.scheme != .git else { return nil }
+        (origin, transport) = (upstream.base.origin, pool.transport)
+    }
+}
+
 extension BodySource {
+    public var sharedServer: SharedServer? { nil }
+
     public func sentBadData() {}
 
     public func open(gap: Range<Int64>) async throws(UpstreamFailure) -> UpstreamResponse {
@@ -94,6 +110,7 @@ package struct UpstreamSource: BodySource {
 
     package var name: String { upstream.name }
     package var isParent: Bool { upstream.isParent }
+    package var sharedServer: SharedServer? { SharedServer(upstream, in: pool) }
 
     package func open(
         from offset: Int64, to end: Int64?, validator: String?

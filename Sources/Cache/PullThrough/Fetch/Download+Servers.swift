@@ -1,5 +1,7 @@
+import Bandwidth
 import ChunkStore
 import FetchPlanning
+import Gossip
 import PeerExchange
 import Upstream
 
@@ -24,7 +26,28 @@ extension Download {
         search.servers = servers.filter { mayPassNodes && $0.kind == .upstream }.map {
             coordinator.meter.estimate(ofServer: $0.source.name, $0.kind)
         }
+        search.leaseRequest = leaseRequest()
         return search
+    }
+
+    /// Returns nil if this download cannot be shared with other zones.
+    private func leaseRequest() -> LeaseRequest? {
+        guard !servers.isEmpty, state.withLock({ $0.plan.body.firstCount == nil }),
+            let source = originalRequest.sources.first?.member, let server = source.sharedServer
+        else { return nil }
+        let meter = coordinator.meter
+        return LeaseRequest(
+            upstream: meter.estimate(ofServer: source.name, .upstream),
+            pace: meter.ranking.savesBytes ? .limited : flow.priority == .ahead ? .background : .full,
+            address: {
+                await server.transport.directAddress(of: server.origin).flatMap {
+                    Endpoint(address: $0.bytes, port: UInt16(clamping: server.origin.port))
+                }
+            },
+            isEarly: { [weak self] in
+                self?.state.withLock { $0.plan.mayChangeSource(having: $0.ingest?.presentCount ?? 0) }
+                    ?? false
+            })
     }
 
     /// Changes the record of this download's sources, which `edgenode why` shows.

@@ -59,7 +59,7 @@ package struct PullPlan: Sendable {
     /// download.
     private static let laterTries = 2
     /// A lease lost later than this is no reason to follow its new holder, which has fewer bytes.
-    private static let followWithin = Duration.seconds(5)
+    static let followWithin = Duration.seconds(5)
 
     let body: Body
     let policy: TransferPolicy
@@ -89,7 +89,7 @@ package struct PullPlan: Sendable {
     /// Whether a much faster source may be preferred to peers.
     private(set) var mayPassNodes = true
     /// Whether peers that have the body were passed over for a source.
-    private var hasPassedNodes = false
+    private(set) var hasPassedNodes = false
     /// Whether the holders in this zone were outpaced.
     private(set) var localZoneIsSlow = false
     private var backoff = BusyPeerBackoff()
@@ -354,7 +354,7 @@ package struct PullPlan: Sendable {
     }
 
     /// Returns whether to follow a peer that has since been granted the lease, instead of fetching the rest a
-    /// second time. This happens when owners were temporarily unreachable.
+    /// second time. This happens when owners were temporarily unreachable, or a site nearer to the upstream has come later.
     private mutating func follows(_ now: Instant) -> Bool {
         guard let since = leasedAt, now - since < Self.followWithin, followsLeft > 0, body.isDigestNamed,
             let total, total - offset > TransferPolicy.nearby
@@ -362,6 +362,14 @@ package struct PullPlan: Sendable {
         followsLeft -= 1
         sources.relinquish()
         return true
+    }
+
+    /// Returns whether this node would follow a site that has begun to fetch later, and must first catch up with it.
+    package func mayChangeSource(having count: Int64) -> Bool {
+        guard followsLeft > 0, !isPassedOn else { return false }
+        // Without a digest, other bytes cannot continue those of a source.
+        guard body.isDigestNamed else { return count == 0 && (begun == nil || isFromNodes) }
+        return count <= (total ?? .max) / 4
     }
 
     /// Returns whether a transfer without readers continues: less than half of the body, or less than

@@ -19,6 +19,7 @@ struct ServerChallenge: Sendable {
     private let peers: SourceEstimate
     private let servers: [(source: any BodySource, kind: SourceEstimate.Kind)]
     private let size: Int64
+    private let following: PeerNetwork.Following?
 
     /// Returns nil if the peers cannot be replaced.
     init?(to body: any PeerBody, in download: Download) {
@@ -31,6 +32,7 @@ struct ServerChallenge: Sendable {
         }
         guard !servers.isEmpty, peers.place == nil else { return nil }
         (self.download, self.peers, self.size) = (download, peers, size)
+        following = body.following
     }
 
     private var meter: SourceMeter { download.coordinator.meter }
@@ -43,10 +45,14 @@ struct ServerChallenge: Sendable {
         let start = ContinuousClock.now
         var pace = TransferPace(from: peers)
         var lacking: Set<SourceID> = []
+        let (initial, lag) = (received(), following?.lag ?? 0)
         repeat {
             let bytes = received()
             pace.observe(bytes, now: meter.now)
-            guard let observed = observed(pace) else { continue }
+            // A followed zone sends a piece at a time, and nothing before its first, so only the average is known.
+            let elapsed = max((.now - start) / .seconds(1), 0.001)
+            let rate = lag > 0 ? Double(bytes - initial + lag) / elapsed : pace.rate
+            guard let observed = observed(rate) else { continue }
             let missing = (size - bytes) * sharers
             for (source, kind) in servers where !lacking.contains(.server(source.name)) {
                 var server = meter.estimate(ofServer: source.name, kind)
@@ -73,8 +79,8 @@ struct ServerChallenge: Sendable {
     private var sharers: Int64 { Int64(max(1, download.coordinator.challenges.load(ordering: .relaxed))) }
 
     /// Returns the peers at the rate at which they deliver, or nil if that is unknown or no server may replace them.
-    private func observed(_ pace: TransferPace) -> SourceEstimate? {
-        guard var rate = pace.rate.map({ $0 * Double(sharers) }) else { return nil }
+    private func observed(_ rate: Double?) -> SourceEstimate? {
+        guard var rate = rate.map({ $0 * Double(sharers) }) else { return nil }
         if download.layer?.savesBytes == true {
             // A delta may be slow because it is being computed. Only a slow link is a reason to give it up.
             guard let link = meter.measurement(of: peers.id)?.rate else { return nil }
@@ -88,7 +94,7 @@ struct ServerChallenge: Sendable {
     private func isWorthTrying(_ server: SourceEstimate, against peers: SourceEstimate, _ missing: Int64)
         -> Bool
     {
-        server.rate == nil && download.layer?.savesBytes != true
+        server.rate == nil && following?.sharesLinks != true && download.layer?.savesBytes != true
             && peers.presumedSeconds(for: missing) >= Self.worthTrying && meter.beginTrial(of: server.id)
     }
 

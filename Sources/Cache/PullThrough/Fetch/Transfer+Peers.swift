@@ -1,5 +1,6 @@
 import ChunkStore
 import FetchPlanning
+import Gossip
 import NIOCore
 import PeerExchange
 import Support
@@ -17,6 +18,10 @@ extension Transfer {
         }
         var search = download.search(having: ingest)
         search.localZoneFailed = localZoneFailed
+        let (hasPassed, mayPass) = download.state.withLock { ($0.plan.hasPassedNodes, $0.plan.mayPassNodes) }
+        // A node that has left slow peers follows no zone again, unless the faster source has failed.
+        if hasPassed { search.leaseRequest = nil }
+        if mayPass { search.leaseRequest?.abandoned = abandoned }
         let choice = await peers.choose(
             for: wanted, search,
             leaseTimeout: download.layer?.firstByteTimeout ?? .zero)
@@ -51,7 +56,9 @@ extension Transfer {
             }
         }
         let running = Task {
-            guard let layer = download.layer, let size = nodes.metadata.size else {
+            // A delta needs the whole body at the sender.
+            guard nodes.following?.lag ?? 0 == 0, let layer = download.layer, let size = nodes.metadata.size
+            else {
                 return try await fetchPlain()
             }
             try ingest.setSize(size)
@@ -72,6 +79,16 @@ extension Transfer {
             }
         }
         defer { watching.cancel() }
+        let superseded = lease.map { lease in
+            Task { [weak lease] in
+                let deadline = ContinuousClock.now + PullPlan.followWithin
+                while lease?.isLost == false, .now < deadline {
+                    do { try await Task.sleep(for: .milliseconds(25)) } catch { return }
+                }
+                if lease?.isLost == true { running.cancel() }
+            }
+        }
+        defer { superseded?.cancel() }
         let challenge = ServerChallenge(to: nodes, in: download).map { challenge in
             Task {
                 let isOutpaced = await challenge.wait(received: received)
@@ -84,7 +101,11 @@ extension Transfer {
         var (isBusy, isOutpaced) = (false, false)
         // Only a canceled transfer waits for the challenge, which may be in the middle of a trial.
         if running.isCancelled { isOutpaced = await challenge?.value ?? false }
-        if case .failure(let failure) = result, !isOutpaced {
+        let isSuperseded = running.isCancelled && lease?.isLost == true
+        if case .failure = result, nodes.following != nil, !isSuperseded, let node = nodes.estimate?.id.node {
+            abandoned.insert(node)
+        }
+        if case .failure(let failure) = result, !isOutpaced, !isSuperseded {
             if let error = failure as? StoreError, error.isRefusedWrite, canRelayFromNodes {
                 refusal = error
                 download.state.withLock { $0.whenLonely = nil }

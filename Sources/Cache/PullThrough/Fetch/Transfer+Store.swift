@@ -7,6 +7,7 @@ import Support
 extension Transfer {
     mutating func begin(_ size: Int64?) async throws -> PullPlan.Event {
         total = size
+        lease?.offer(size: size)
         do {
             if let ingest {
                 if let size { try ingest.setSize(size) }
@@ -38,6 +39,7 @@ extension Transfer {
     mutating func switchToRelay(from offset: Int64) async throws {
         // Peers must not wait for this node unless it hands the body over.
         let lease = self.lease.take()
+        lease?.offer(size: nil)
         try await feed.detach(catchingUpWith: ingest, upTo: offset)
         // Bytes that may be the end of the body go through the relay, which withholds them.
         let base = max(0, offset - Holdback.limit)

@@ -1,4 +1,5 @@
 import ChunkStore
+import Gossip
 import NIOCore
 import PeerExchange
 import Support
@@ -30,6 +31,8 @@ struct Transfer {
     var trafficSource = Origin.upstream("")
     /// Held while bytes come from outside the zone, so that peers wait for this node.
     var lease: (any PeerLease)?
+    /// The members of other zones that this node has followed until they failed or were outpaced.
+    var abandoned: Set<NodeID> = []
 
     /// - Parameter remains: the partial download left by an earlier transfer.
     init(_ download: Download, _ feed: VerifierFeed, _ remains: Ingest?) {

@@ -18,12 +18,8 @@ package final class NetworkPeerClient: PeerClient {
 
     package func whole(_ request: ContentRequest, limit: Int, waits: Bool) async -> PeerFile? {
         let leases = ActiveLeases.current
-        // A child in this node's zone holds the lease while it waits for this node.
-        let isForChild = RequestChain.current.hops.contains { hop in
-            members.contains { $0.isNear && $0.name.text.hasPrefix(hop.id) }
-        }
         let (object, lease) = await network.fetchWhole(
-            request, limit: limit, waits: waits && !isForChild && leases?.isEmpty ?? true)
+            request, limit: limit, waits: waits && leases?.isEmpty ?? true, children: children)
         if let lease { leases?.hold(lease) }
         guard let object else { return nil }
         return PeerFile(bytes: object.bytes, metadata: object.metadata, peer: PeerName(object.peer))
@@ -32,26 +28,29 @@ package final class NetworkPeerClient: PeerClient {
     package func choose(
         _ request: ContentRequest, _ search: SourceSearch
     ) async -> PeerChoice {
-        // A child in this node's zone holds the lease while it waits for this node.
-        let isForChild = RequestChain.current.hops.contains { hop in
-            members.contains { $0.isNear && $0.name.text.hasPrefix(hop.id) }
-        }
-        if isForChild, case .reference(let name) = request.subject,
-            await network.cached([name], isVerifiable: request.supplier == .anyMember).isEmpty
-        {
-            return .upstream(lease: nil)
-        }
+        var search = search
+        search.children = children
         switch await network.decide(request, search) {
-        case .peers(let transfer, let source, let lease):
+        case .peers(let transfer, let source, let lease, let following):
             let isRemote = source.kind == .otherZone
             // A neighbor that is still downloading is as fast as the link that this node would use too.
             let body = NetworkBody(
                 transfer: transfer, remoteHolder: isRemote ? source.id.node.map(PeerName.init) : nil,
-                estimate: isRemote || transfer.isFromCompleteCopy ? source : nil)
+                estimate: isRemote || transfer.isFromCompleteCopy ? source : nil, following: following)
             return .peers(body, lease: lease)
         case .upstream(let lease, let isBusy, let passesHolders):
             return .upstream(lease: lease, isBusy: isBusy, passesHolders: passesHolders)
         }
+    }
+
+    /// The members of this node's zone that have passed the current request on to it as their parent.
+    private var children: Set<NodeID> {
+        let hops = RequestChain.current.hops
+        guard !hops.isEmpty else { return [] }
+        let near = members.filter { member in
+            member.isNear && hops.contains { member.name.text.hasPrefix($0.id) }
+        }
+        return Set(near.compactMap(\.name.node))
     }
 
     private func body(_ transfer: PeerTransfer, at node: NodeID) -> NetworkBody {
@@ -157,6 +156,7 @@ private struct NetworkBody: PeerBody {
     let transfer: PeerTransfer
     let remoteHolder: PeerName?
     var estimate: SourceEstimate?
+    var following: PeerNetwork.Following?
 
     var metadata: ContentMetadata { transfer.metadata }
     var peer: PeerName { PeerName(transfer.signer) }

@@ -30,6 +30,10 @@ package final class TunnelTransport: UpstreamTransport {
 
     package func isReceiving(from origin: UpstreamOrigin) -> Bool { http.isReceiving(from: origin) }
 
+    package func directAddress(of origin: UpstreamOrigin) async -> NetworkAddress? {
+        await http.directAddress(of: origin)
+    }
+
     package func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
         guard request.url.origin == .cluster else {
             do throws(UpstreamFailure) { return try await http.get(request) } catch {

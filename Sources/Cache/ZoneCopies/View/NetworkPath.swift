@@ -1,5 +1,6 @@
 internal import Glibc
 internal import Gossip
+internal import PeerExchange
 
 /// How this machine's packets reach an address.
 enum NetworkPath: Hashable, Sendable {

@@ -11,6 +11,8 @@ package enum PeerService: UInt8, Hashable, Sendable {
     case eviction = 19
     /// Logins that a member has verified.
     case logins = 20
+    /// Claims on the cluster's lease for a body.
+    case leases = 21
     /// The bytes of parked downloads.
     case partials = 23
 }

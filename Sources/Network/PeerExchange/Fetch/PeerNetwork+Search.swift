@@ -1,16 +1,27 @@
 package import FetchPlanning
-internal import Gossip
+package import Gossip
+internal import Support
+internal import Synchronization
 
 /// Chooses the source of content.
 extension PeerNetwork {
     package enum Decision: Sendable {
         /// Fetch from peers. There is a lease only if they are in other zones; this zone's members wait for
         /// this node while it holds the lease.
-        case peers(PeerTransfer, from: SourceEstimate, UpstreamLease?)
+        case peers(PeerTransfer, from: SourceEstimate, UpstreamLease?, Following?)
         /// Fetch from upstream, with a lease if one was granted.
         /// - isBusy: members that reportedly have the content were too busy to serve this node.
         /// - passesHolders: members have the content, but the upstream is much faster.
         case upstream(UpstreamLease?, isBusy: Bool, passesHolders: Bool)
+    }
+
+    /// A transfer from a zone that has fetched the body at about the same time.
+    package struct Following: Sendable {
+        /// The bytes that may be on their way through the zones ahead, each of which passes on only whole pieces.
+        /// It is zero if the member has the whole body.
+        package let lag: Int64
+        /// Whether the upstream cannot be faster, because its bytes would take the same links.
+        package let sharesLinks: Bool
     }
 
     /// The bytes for which sources are ranked if the size of a body is unknown.
@@ -22,9 +33,7 @@ extension PeerNetwork {
         let size = search.missing ?? Self.usualSize
         let ranked = await rank(request, search, for: size)
         meter.noteRanking(ranked, of: request.subject, size: size)
-        let result = await seek(
-            request, ranked, skipsLocalZone: search.localZoneFailed || search.localZoneIsSlow
-        ) {
+        let result = await seek(request, ranked, search) {
             await self.transfer(request, having: search.present, from: $0)
         }
         guard let (transfer, node) = result.found else {
@@ -33,7 +42,12 @@ extension PeerNetwork {
                 passesHolders: result.passesHolders || search.localZoneIsSlow)
         }
         let source = await gossip.standings(of: [node]).first.map(meter.estimate(of:))
-        return .peers(transfer, from: source ?? SourceEstimate(.member(node), .otherZone), result.lease)
+        let following = result.fetchers.first { $0.node == node }.map { fetcher in
+            let pieces = transfer.isFromCompleteCopy ? 0 : max(1, min(result.position, 6))
+            return Following(lag: Int64(pieces) * PeerExchange.pieceLength, sharesLinks: fetcher.sharesLinks)
+        }
+        return .peers(
+            transfer, from: source ?? SourceEstimate(.member(node), .otherZone), result.lease, following)
     }
 
     /// Fetches a small immutable object in full. The object is nil if no member served it.
@@ -41,13 +55,18 @@ extension PeerNetwork {
     ///   - limit: the maximum size in bytes.
     ///   - waits: whether to wait for a member of this zone that is fetching the object. A caller that holds
     ///     other leases must not wait, because two nodes could deadlock.
+    ///   - children: see `SourceSearch.children`.
     /// - Returns: the object, and a lease if it comes from outside the zone. Hold the lease until the object
     ///   can be served to peers.
-    package func fetchWhole(_ request: ContentRequest, limit: Int, waits: Bool = true) async -> (
+    package func fetchWhole(
+        _ request: ContentRequest, limit: Int, waits: Bool = true, children: Set<NodeID> = []
+    ) async -> (
         Object?, UpstreamLease?
     ) {
         let timeout = waits ? SourceSelection.timeout : .zero
-        let result = await seek(request, await rank(request, SourceSearch(), for: 0), timeout: timeout) {
+        var search = SourceSearch()
+        search.children = children
+        let result = await seek(request, await rank(request, search, for: 0), search, timeout: timeout) {
             await self.whole(request, limit: limit, from: $0)
         }
         return (result.found?.0, result.lease)
@@ -59,7 +78,7 @@ extension PeerNetwork {
     {
         let suppliers = suppliers(of: request)
         let holders = await gossip.standings(ofHolders: id(of: request)).filter {
-            suppliers?.contains($0.node) ?? true
+            suppliers?.contains($0.node) ?? true && !search.children.contains($0.node)
         }
         return meter.ranking.rank(holders.map(meter.estimate(of:)) + search.servers, for: size)
     }
@@ -72,21 +91,26 @@ extension PeerNetwork {
         /// Whether some members were too busy to respond.
         var isBusy = false
         var passesHolders: Bool
+        /// The zones that this one may follow, and its position behind them.
+        var fetchers: [FetcherRanking.Choice] = []
+        var position = 0
     }
 
     /// Searches for content by following the steps of `SourceSelection`.
     /// - Parameter find: requests the content from the given members, in order.
     private func seek<Value: Sendable>(
-        _ request: ContentRequest, _ ranked: [SourceEstimate], skipsLocalZone: Bool = false,
+        _ request: ContentRequest, _ ranked: [SourceEstimate], _ search: SourceSearch,
         timeout: Duration = SourceSelection.timeout, _ find: (_ nodes: [NodeID]) async -> SearchTarget<Value>
     ) async -> SearchResult<Value> {
         let id = id(of: request)
         let zone = Set(gossip.members.filter { $0.zone == gossip.credentials.zone }.map(\.node))
         let suppliers = suppliers(of: request)
         var plan = SourceSelection(
-            ranked: ranked, zone: zone, skipsLocalZone: skipsLocalZone, timeout: timeout)
+            ranked: ranked, zone: zone, skipsLocalZone: search.localZoneFailed || search.localZoneIsSlow,
+            spansZones: search.leaseRequest != nil && suppliers == nil, timeout: timeout)
         var result = SearchResult<Value>(passesHolders: plan.passesHolders)
         var event = SourceSelection.Event.start
+        var hasClaimed = false
         while !Task.isCancelled {
             switch plan.next(event, now: .now) {
             case .find(let offered):
@@ -106,6 +130,22 @@ extension PeerNetwork {
                 let answer = await gossip.ask(id, wantsLease: true, suspecting: suspected)
                 if case .granted = answer.lease { result.lease = UpstreamLease(id, gossip: gossip) }
                 event = .owners(answer.lease, others: answer.fetchers + answer.holders)
+                if case .leased = answer.lease, !search.children.isEmpty {
+                    // The holder and its followers wait for this node.
+                    event = .owners(
+                        .unreachable, others: answer.holders.filter { !search.children.contains($0) })
+                }
+            case .askZones:
+                if let lease = result.lease, !hasClaimed {
+                    hasClaimed = true
+                    await claim(request, ranked, search, under: lease)
+                }
+                if let cluster = result.lease?.cluster.withLock({ $0 }) {
+                    let place = await cluster.wait()
+                    result.fetchers = await fetchers(at: place, pace: cluster.request.pace, ranked, search)
+                    result.position = place.position ?? 0
+                }
+                event = .zones(result.fetchers)
             case .wait(let pause):
                 try? await Task.sleep(for: pause)
                 event = .done
@@ -113,5 +153,34 @@ extension PeerNetwork {
             }
         }
         return result
+    }
+
+    private func claim(
+        _ request: ContentRequest, _ ranked: [SourceEstimate], _ search: SourceSearch,
+        under lease: UpstreamLease
+    ) async {
+        guard let wanted = search.leaseRequest else { return }
+        // Content that is requested under a name is served only by nodes that fetch it under that name.
+        let id = id(of: request.under.map { ContentRequest(.reference($0)) } ?? request)
+        let cluster = await leases.claim(
+            id, wanted, missing: search.missing, hasHolders: ranked.contains { $0.kind == .otherZone })
+        lease.cluster.withLock { $0 = cluster }
+    }
+
+    private func fetchers(
+        at place: ClusterLease.Place, pace: ZoneClaim.Pace, _ ranked: [SourceEstimate], _ search: SourceSearch
+    ) async -> [FetcherRanking.Choice] {
+        guard !place.ahead.isEmpty else { return [] }
+        let standings = await gossip.standings(of: place.ahead.map(\.node)).filter { !$0.isNeighbor }
+        let candidates = place.ahead.compactMap { fetcher in
+            standings.first { $0.node == fetcher.node }.map {
+                FetcherRanking.Candidate(
+                    fetcher, estimate: meter.estimate(of: $0), isOnPath: place.onPath.contains(fetcher.node))
+            }
+        }
+        return FetcherRanking(
+            meter.ranking, pace: pace, others: ranked, size: search.missing ?? Self.usualSize
+        )
+        .order(candidates)
     }
 }

@@ -21,6 +21,7 @@ package final class PeerNetwork: Sendable {
     let pieceLists: PieceListStore
     let revocations: RevocationAge?
     let logger: Logger
+    let leases: ClusterLeases
 
     package init(
         gossip: GossipService, caller: any PeerCaller, pieceLists: PieceListStore, counters: ExchangeCounters,
@@ -29,6 +30,8 @@ package final class PeerNetwork: Sendable {
         (self.meter, self.revocations) = (meter, revocations)
         (self.gossip, self.caller, self.pieceLists) = (gossip, caller, pieceLists)
         (self.counters, self.logger) = (counters, logger)
+        leases = ClusterLeases(gossip: gossip, caller: caller)
+        services.handle(.leases) { [owner = leases.owner] in await owner.answer($0, from: $1) }
     }
 
     func id(of request: ContentRequest) -> InventoryID {

@@ -1,4 +1,5 @@
 package import FetchPlanning
+package import Gossip
 
 /// What a node knows about a body when it looks for the next source.
 package struct SourceSearch: Sendable {
@@ -12,6 +13,10 @@ package struct SourceSearch: Sendable {
     package var localZoneIsSlow = false
     /// The bucket, the parent or the upstream, if they may be preferred to holders.
     package var servers: [SourceEstimate] = []
+    /// The members of this zone for which this node fetches the body as their parent. They wait for it.
+    package var children: Set<NodeID> = []
+    /// Set if the next source is an upstream that other zones may be using too.
+    package var leaseRequest: LeaseRequest?
 
     package init() {}
 }

@@ -1,10 +1,16 @@
-internal import Glibc
-internal import Gossip
+package import Glibc
+package import Gossip
 
 /// What the kernel can tell about the path to an endpoint.
 extension Endpoint {
+    enum Handshake {
+        case pending
+        case failed
+        case done(roundTrip: Duration)
+    }
+
     /// Returns the source address that the routing table selects. Sends nothing.
-    var sourceAddress: [UInt8]? {
+    package var sourceAddress: [UInt8]? {
         guard let descriptor = connectSocket(SOCK_DGRAM) else { return nil }
         defer { close(descriptor) }
         var (storage, length) = (sockaddr_storage(), socklen_t(MemoryLayout<sockaddr_storage>.size))
@@ -17,26 +23,33 @@ extension Endpoint {
 
     /// Opens and closes a TCP connection, and returns the round trip of its handshake, or nil if it fails. The two
     /// kernels time it, so the load of the machines has no effect.
-    func handshakeTime(within timeout: Duration) async -> Duration? {
+    package func handshakeTime(within timeout: Duration) async -> Duration? {
         guard let descriptor = connectSocket(SOCK_STREAM) else { return nil }
         defer { close(descriptor) }
         let deadline = ContinuousClock.now + timeout
         while !Task.isCancelled {
-            var (info, length) = (tcp_info(), socklen_t(MemoryLayout<tcp_info>.size))
-            guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else {
-                return nil
+            switch Self.handshake(of: descriptor) {
+            case .done(let roundTrip): return roundTrip
+            case .pending where .now < deadline: break
+            case .pending, .failed: return nil
             }
-            guard Int(info.tcpi_state) == TCP_SYN_SENT else {
-                return info.tcpi_rtt > 0 ? .microseconds(info.tcpi_rtt) : nil
-            }
-            guard .now < deadline else { break }
             try? await Task.sleep(for: .milliseconds(10))
         }
         return nil
     }
 
+    static func handshake(of descriptor: Int32) -> Handshake {
+        var (info, length) = (tcp_info(), socklen_t(MemoryLayout<tcp_info>.size))
+        guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else {
+            return .failed
+        }
+        guard Int(info.tcpi_state) != TCP_SYN_SENT else { return .pending }
+        return info.tcpi_rtt > 0 ? .done(roundTrip: .microseconds(info.tcpi_rtt)) : .failed
+    }
+
     /// Returns a nonblocking socket that is connected or connecting. The caller closes it.
-    private func connectSocket(_ type: __socket_type) -> Int32? {
+    /// - Parameter prepare: sets the socket's options.
+    func connectSocket(_ type: __socket_type, prepare: (Int32) -> Void = { _ in }) -> Int32? {
         var hints = addrinfo()
         (hints.ai_flags, hints.ai_socktype) = (AI_NUMERICHOST | AI_NUMERICSERV, Int32(type.rawValue))
         var found: UnsafeMutablePointer<addrinfo>?
@@ -47,6 +60,7 @@ extension Endpoint {
         let flags = Int32(SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
         let descriptor = socket(target.ai_family, target.ai_socktype | flags, 0)
         guard descriptor >= 0 else { return nil }
+        prepare(descriptor)
         if connect(descriptor, target.ai_addr, target.ai_addrlen) == 0 || errno == EINPROGRESS {
             return descriptor
         }
@@ -55,7 +69,7 @@ extension Endpoint {
     }
 
     /// Returns the IP address in a socket address, or nil for another family.
-    static func bytes(of address: UnsafeMutablePointer<sockaddr>?) -> [UInt8]? {
+    package static func bytes(of address: UnsafeMutablePointer<sockaddr>?) -> [UInt8]? {
         guard let address else { return nil }
         let raw = UnsafeRawPointer(address)
         switch Int32(address.pointee.sa_family) {
