@@ -64,7 +64,7 @@ let package = Package(
             ],
             sources: [
                 "PeerExchange.swift", "Content", "Calls", "Handshake", "Statements",
-                "Fetch/FetchPlan.swift", "Fetch/FetchPeer.swift", "Session/FrameCodec.swift",
+                "Session/FrameCodec.swift",
                 "Session/HandshakeDriver.swift",
             ],
             swiftSettings: settings

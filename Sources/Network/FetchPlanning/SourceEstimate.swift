@@ -46,9 +46,9 @@ package struct SourceEstimate: Hashable, Sendable {
 
     /// Returns the seconds by which sources are ordered. An unmeasured source counts as mediocre, so it is tried
     /// before one that is known to be slow, and after one that is known to be fast.
-    package func presumedSeconds(for count: Int64) -> Double {
-        seconds(for: count, at: rate ?? (kind == .neighbor ? 12_500_000 : 1_250_000))
-    }
+    package func presumedSeconds(for count: Int64) -> Double { seconds(for: count, at: presumedRate) }
+
+    var presumedRate: Double { max(1, rate ?? (kind == .neighbor ? 12_500_000 : 1_250_000)) }
 
     /// Returns the seconds that the source needs at least. Without a rate, only TCP's slow start bounds them.
     func leastSeconds(for count: Int64) -> Double {

@@ -1,4 +1,5 @@
 import ChunkStore
+import FetchPlanning
 import Foundation
 import Gossip
 import PeerExchange
@@ -40,7 +41,7 @@ struct HostileNumberTests {
         // What passes the decoder does no harm to who counts it.
         var plan = FetchPlan(size: 5 << 20)
         let node = try NodeKey.generate().id
-        plan.add(node)
+        plan.add(SourceEstimate(.member(node), .neighbor))
         let noted = plan.note(known.present, at: node)
         #expect(!noted)
     }

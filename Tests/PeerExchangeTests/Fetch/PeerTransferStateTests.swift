@@ -1,3 +1,4 @@
+import FetchPlanning
 import Gossip
 import PeerExchange
 import Support
@@ -21,7 +22,9 @@ import Testing
 
     private func course(isFed: Bool = false) -> PeerTransferState {
         PeerTransferState(
-            Self.transfer, size: Self.size, from: nodes, isFed: isFed, in: cluster, PeerTransfer.Timeouts(),
+            Self.transfer, size: Self.size,
+            from: nodes.map { SourceEstimate(.member($0), .neighbor, rate: 1e8) }, isFed: isFed, in: cluster,
+            PeerTransfer.Timeouts(),
             now: time(0))
     }
 
@@ -47,12 +50,15 @@ import Testing
         var course = course()
         var rng = GossipRandom()
         try course.note(nodes[0], has: nil, list(by: 0), isFed: false, now: time(0))
-        let next = course.next(reader: 0, now: time(0), rng: &rng)
-        let question = try #require(next)
-        #expect(question.piece == 0 && question.node == nodes[0])
+        let queries = course.queries(reader: 0, now: time(0), rng: &rng)
+        #expect(queries.map(\.request.piece) == [0, 1] && queries.allSatisfy { $0.request.node == nodes[0] })
         let late = course.failure(now: time(60_000))
         #expect(late == nil)
-        course.end(question, .written, now: time(60_000))
+        for query in queries {
+            course.end(query, .bytes([]), now: time(60_000))
+            course.settle(
+                query.request.piece, by: query.digest, .written(wrongSenders: []), now: time(60_000))
+        }
         let (soon, later) = (course.failure(now: time(62_999)), course.failure(now: time(63_001)))
         #expect(soon == nil)
         #expect(later == .stalled, "the other pieces are to be had, and nobody was asked")
@@ -66,8 +72,9 @@ import Testing
         #expect(early == nil && late == .busy)
         var rng = GossipRandom()
         try full.note(nodes[0], has: nil, list(by: 0), isFed: false, now: time(0))
-        let question = full.next(reader: 0, now: time(0), rng: &rng)
-        full.end(try #require(question), .busy(.milliseconds(10)), now: time(0))
+        for query in full.queries(reader: 0, now: time(0), rng: &rng) {
+            full.end(query, .busy(.milliseconds(10)), now: time(0))
+        }
         let (soon, later) = (full.failure(now: time(3000)), full.failure(now: time(3001)))
         #expect(soon == nil && later == .busy)
     }
@@ -79,8 +86,10 @@ import Testing
         let shared = course.drainEffects()
         #expect(shared == [.share(list(by: 0))])
         #expect(course.list.supplier == nodes[0] && course.list.known == 3)
-        let next = course.next(reader: 0, now: time(0), rng: &rng)
-        course.end(try #require(next), .differs([9]), now: time(1))
+        let queries = course.queries(reader: 0, now: time(0), rng: &rng)
+        let query = try #require(queries.first)
+        course.end(query, .bytes([]), now: time(1))
+        course.settle(0, by: query.digest, .differs([9], sender: nodes[0]), now: time(1))
         let effects = course.drainEffects()
         #expect(effects == [.wrongPiece(nodes[0], 0), .forgetList])
         #expect(course.list.supplier == nodes[1] && course.list.known == 0)

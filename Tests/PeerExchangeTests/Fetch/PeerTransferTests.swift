@@ -1,4 +1,5 @@
 import ChunkStore
+import FetchPlanning
 import Foundation
 import Gossip
 import Logging
@@ -173,7 +174,7 @@ import Testing
         let transfer = try #require(
             PeerTransfer(
                 peers.ask, found: try peers.found(list[0].key, list[0].fault, from: 0), first: nodes[0],
-                others: Array(nodes.dropFirst()), caller: peers,
+                holders: .init(nodes.map { SourceEstimate(.member($0), .neighbor) }), caller: peers,
                 pieceLists: PieceListStore(credentials: credentials),
                 cluster: credentials.cluster, timeout: Self.timeout, observe: { _, _ in },
                 penalize: { node, _ in _ = blamed.withLock { $0.insert(node) } }))

@@ -1,4 +1,5 @@
 import Bandwidth
+import FetchPlanning
 import Gossip
 import PeerExchange
 import ServerTesting
@@ -35,31 +36,17 @@ private final class Holder: PeerCaller {
     }
 }
 
-/// Passes on what a holder gives, in the name of one member with other bytes.
-private struct Liar: PeerCaller {
-    let holder: Holder
-    let liar: NodeID?
-
-    init(_ holder: Holder, _ liar: NodeID?) { (self.holder, self.liar) = (holder, liar) }
-
-    func call(
-        _ request: PeerRequest, of peer: NodeID, within timeout: CallTimeout
-    ) async throws(PeerFailure) -> PeerReply {
-        let reply = try await holder.call(request, of: peer, within: timeout)
-        guard case .ok(let bytes) = reply, peer == liar else { return reply }
-        return .ok(bytes.map { ~$0 })
-    }
-}
-
-/// Gives the first part of a piece, and the others once it may go on.
+/// Replies once it may go on.
 private struct Halting: PeerCaller {
     let holder: Holder
     let mayGoOn: OneShot<Void>
+    let isAsked = OneShot<Void>()
 
     func call(
         _ request: PeerRequest, of peer: NodeID, within timeout: CallTimeout
     ) async throws(PeerFailure) -> PeerReply {
-        if case .bytes(_, _, let range) = request, range.lowerBound > 0 { _ = try? await mayGoOn.value() }
+        isAsked.fulfil(())
+        _ = try? await mayGoOn.value()
         return try await holder.call(request, of: peer, within: timeout)
     }
 }
@@ -96,13 +83,9 @@ private struct Halting: PeerCaller {
         let caller = ThrottledPeerCaller(holder, bandwidth: bandwidth) { _ in false }
         let size = holder.body.count
         let piece = PeerRequest.bytes(ContentRequest(.blob(digest)), .digest(digest), 0..<Int64(size))
-        let arriving = ArrivingBytes()
-        await ArrivingBytes.$current.withValue(arriving) {
-            await #expect(throws: PeerFailure.timedOut) {
-                try await caller.call(piece, of: node, within: .piece(.seconds(3)))
-            }
+        await #expect(throws: PeerFailure.timedOut) {
+            try await caller.call(piece, of: node, within: .piece(.seconds(3)))
         }
-        #expect(arriving.count == 0)
         let came = bandwidth.received.value(.otherZone)
         #expect(came > 0 && came < size)
         holder.endures.withLock { $0 = .max }
@@ -113,69 +96,24 @@ private struct Halting: PeerCaller {
         #expect(bandwidth.received.value(.otherZone) == 2 * size)
     }
 
-    @Test(arguments: [false, true])
-    func resumesPieceFromAnotherPeerAndDiscardsCorruptParts(isWrong: Bool) async throws {
-        let holder = Holder(endures: 1)
-        let (node, other) = (try NodeKey.generate().id, try NodeKey.generate().id)
-        let bandwidth = BandwidthLimiter()
-        let caller = ThrottledPeerCaller(Liar(holder, isWrong ? node : nil), bandwidth: bandwidth) { _ in
-            false
+    @Test(arguments: [false, true]) func measuresReplyToCanceledRequest(isNeighbour: Bool) async throws {
+        let (holder, mayGoOn, meter) = (Holder(), OneShot<Void>(), SourceMeter())
+        let halting = Halting(holder: holder, mayGoOn: mayGoOn)
+        let caller = ThrottledPeerCaller(halting, bandwidth: BandwidthLimiter(), meter: meter) { _ in
+            isNeighbour
         }
-        let size = holder.body.count
-        let piece = PieceRequest(
-            ContentRequest(.blob(digest)), .digest(digest), 0..<Int64(size),
-            digest: PieceListStore.digest(holder.body))
-        await #expect(throws: PeerFailure.timedOut) {
-            try await caller.piece(piece, of: node, within: .piece(.seconds(3)))
+        let (node, digest) = (try NodeKey.generate().id, digest)
+        let request = Task {
+            try await caller.part(
+                0..<Int64(holder.body.count), of: ContentRequest(.blob(digest)), .digest(digest), from: node,
+                within: .piece(.seconds(20)))
         }
-        let came = bandwidth.received.value(.otherZone)
-        #expect(came > 0 && came < size)
-        holder.endures.withLock { $0 = .max }
-        let arriving = ArrivingBytes()
-        let reply = try await ArrivingBytes.$current.withValue(arriving) {
-            try await caller.piece(piece, of: other, within: .piece(.seconds(3)))
-        }
-        #expect(reply == .ok(holder.body))
-        #expect(bandwidth.received.value(.otherZone) == (isWrong ? 2 : 1) * size)
-        let wrong = arriving.drainSuspected().filter {
-            !$0.isOf(Array(holder.body[Int($0.range.lowerBound)..<Int($0.range.upperBound)]))
-        }
-        #expect(Set(wrong.map(\.node)) == (isWrong ? [node] : []))
-    }
-
-    @Test func resumesPieceStartedByAnotherSource() async throws {
-        let (holder, bandwidth) = (Holder(), BandwidthLimiter())
-        let caller = ThrottledPeerCaller(holder, bandwidth: bandwidth) { _ in false }
-        let size = holder.body.count
-        let piece = PieceRequest(
-            ContentRequest(.blob(digest)), .digest(digest), 0..<Int64(size),
-            digest: PieceListStore.digest(holder.body)
-        ) { [(start: Int64(0), bytes: Array(holder.body.prefix(150_000)))] }
-        let node = try NodeKey.generate().id
-        #expect(try await caller.piece(piece, of: node, within: .piece(.seconds(3))) == .ok(holder.body))
-        #expect(bandwidth.received.value(.otherZone) == size - 150_000)
-    }
-
-    @Test func localPeersCanCopyIncompletePiece() async throws {
-        let (holder, mayGoOn) = (Holder(), OneShot<Void>())
-        let caller = ThrottledPeerCaller(
-            Halting(holder: holder, mayGoOn: mayGoOn), bandwidth: BandwidthLimiter()
-        ) { _ in false }
-        let piece = PieceRequest(
-            ContentRequest(.blob(digest)), .digest(digest), 0..<Int64(holder.body.count),
-            digest: PieceListStore.digest(holder.body))
-        let (node, arriving) = (try NodeKey.generate().id, ArrivingBytes())
-        async let reply = ArrivingBytes.$current.withValue(arriving) {
-            try await caller.piece(piece, of: node, within: .piece(.seconds(20)))
-        }
-        try await waitUntil { arriving.count > 0 }
-        let count = arriving.count
-        #expect(count > 0 && arriving.read(0..<count) == Array(holder.body.prefix(Int(count))))
-        #expect(arriving.read(0..<count + 1) == nil)
+        try await halting.isAsked.value()
+        request.cancel()
+        await #expect(throws: PeerFailure.self) { try await request.value }
+        #expect(meter.measurement(of: .member(node)) == nil)
         mayGoOn.fulfil(())
-        let got = try await reply
-        #expect(got == .ok(holder.body))
-        #expect(arriving.count == 0 && arriving.read(0..<1) == nil)
+        try await waitUntil { meter.measurement(of: .member(node)) != nil }
     }
 
     @Test func failsWholeRequestWhenOnePartIsRejected() async throws {

@@ -66,14 +66,12 @@ extension WireCheck {
             let size = found.metadata.size ?? 0
             if PieceList.pieceCount(of: size) <= 4096 {
                 var plan = FetchPlan(size: size)
-                plan.add(WireBench.shared.other.id)
+                plan.add(SourceEstimate(.member(WireBench.shared.other.id), .neighbor))
                 plan.note(found.isComplete ? nil : found.present, at: WireBench.shared.other.id)
                 plan.list(Int.max)
                 var rng = GossipRandom(seed: [UInt8](repeating: 3, count: 32))
-                var asked = 0
-                while asked < 64, let next = plan.next(reader: 0, now: GossipTime(), rng: &rng) {
-                    try WireViolation.check(next.piece < plan.pieceCount, "piece \(next.piece) is asked for")
-                    asked += 1
+                for request in plan.requests(reader: 0, now: GossipTime(), rng: &rng) {
+                    try WireViolation.check(request.range.upperBound <= size, "\(request.range) is asked for")
                 }
             }
             if let part = found.pieces { try checkPart(part) }

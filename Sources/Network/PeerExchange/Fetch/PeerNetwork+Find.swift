@@ -16,33 +16,54 @@ extension PeerNetwork {
         case nothing(silent: [NodeID], isBusy: Bool)
     }
 
-    /// Queries `nodes` in order until `accept` turns a response into a value.
-    /// - Parameter accept: receives the response and the node's position in `nodes`; returns nil to try the
-    ///   next node.
+    /// Returns the estimates of members, in the same order.
+    func estimates(of nodes: [NodeID]) async -> [SourceEstimate] {
+        let standings = nodes.isEmpty ? [] : await gossip.standings(of: nodes)
+        return nodes.map { node in
+            standings.first { $0.node == node }.map(meter.estimate(of:))
+                ?? SourceEstimate(.member(node), caller.isNear(node) ? .neighbor : .otherZone)
+        }
+    }
+
+    /// Queries the first few `members` in order until `accept` turns a response into a value.
+    /// - Parameter accept: receives the response and the members that have answered in vain; returns nil to try the
+    ///   next member.
     private func findFirst<Value: Sendable>(
-        _ request: ContentRequest, at nodes: ArraySlice<NodeID>, wantsBytes: Bool,
-        accept: (FindResponse, NodeID, _ position: Int) async -> Value?
+        _ request: ContentRequest, at members: [SourceEstimate], wantsBytes: Bool,
+        accept: (FindResponse, NodeID, _ passed: [NodeID]) async -> Value?
     ) async -> SearchTarget<Value> {
-        var silent: [NodeID] = []
+        var (silent, passed): ([NodeID], [NodeID]) = ([], [])
         var (isDenied, isBusy) = (false, false)
-        for (position, node) in nodes.enumerated() {
-            switch await find(request, at: node, wantsBytes: wantsBytes) {
+        // A second response with content would cross a link on which bytes matter.
+        let isCostly = wantsBytes && meter.ranking.savesBytes && members.contains { $0.kind != .neighbor }
+        let ping: @Sendable (NodeID) async -> Bool = { [caller] in
+            (try? await caller.call(.ping, of: $0, within: .small(Self.answerWithin))) != nil
+        }
+        let search = HedgedSearch(
+            members: Array(members.prefix(SourceSelection.askedLimit)),
+            grace: isCostly ? Self.answerWithin : .milliseconds(wantsBytes ? 50 : 15),
+            ping: wantsBytes ? nil : ping
+        ) { await self.find(request, at: $0, wantsBytes: wantsBytes) }
+        let result: SearchTarget<Value>? = await search.first { answer, node in
+            switch answer {
             case .found(let found):
-                if let value = await accept(found, node, position) { return .found(value, at: node) }
+                if let value = await accept(found, node, passed) { return .found(value, at: node) }
             case .notCached: break
             case .busy: isBusy = true
             case .denied: isDenied = true
             case .silent: silent.append(node)
             }
+            passed.append(node)
+            return nil
         }
-        return isDenied && !isBusy ? .denied : .nothing(silent: silent, isBusy: isBusy)
+        return result ?? (isDenied && !isBusy ? .denied : .nothing(silent: silent, isBusy: isBusy))
     }
 
     func whole(_ request: ContentRequest, limit: Int, from nodes: [NodeID]) async -> SearchTarget<
         Object
     > {
-        await findFirst(request, at: nodes.prefix(SourceSelection.askedLimit), wantsBytes: true) {
-            found, node, _ -> Object? in
+        let members = await estimates(of: Array(nodes.prefix(SourceSelection.askedLimit)))
+        return await findFirst(request, at: members, wantsBytes: true) { found, node, _ -> Object? in
             guard found.isComplete, let size = found.metadata.size, size <= Int64(limit) else { return nil }
             var bytes = found.bytes
             if bytes == nil { bytes = await read(request, found.transfer, size: size, at: node) }
@@ -79,7 +100,7 @@ extension PeerNetwork {
         return bytes
     }
 
-    private enum Answer {
+    private enum Answer: Sendable {
         case found(FindResponse)
         case notCached
         /// The content is cached, but will not be served.
@@ -120,6 +141,8 @@ extension PeerNetwork {
             sentBadData(node, what: "invalid response for \(contentRequest)")
             return .denied
         } catch {
+            // Another member has answered first.
+            if Task.isCancelled { return .notCached }
             logger.debug("request to peer \(node) for \(contentRequest) failed: \(error)")
             gossip.observed(node, .failed)
             return .silent
@@ -146,12 +169,20 @@ extension PeerNetwork {
     func transfer(
         _ request: ContentRequest, having present: [Range<Int64>] = [], from nodes: [NodeID]
     ) async -> SearchTarget<PeerTransfer> {
-        await findFirst(request, at: nodes.prefix(SourceSelection.askedLimit), wantsBytes: false) {
-            found, node, position -> PeerTransfer? in
+        let members = await estimates(of: Array(nodes.prefix(SourceSelection.askedLimit + 9)))
+        return await findFirst(request, at: members, wantsBytes: false) {
+            found, node, passed -> PeerTransfer? in
             // Skip a peer that is itself waiting for the rest and has nothing that this node lacks.
             guard found.isFed || found.adds(to: present) else { return nil }
+            var holders = PeerTransfer.Holders(members.filter { !($0.id.node.map(passed.contains) ?? true) })
+            holders.ranking = meter.ranking
+            holders.served = { [meter] senders in
+                meter.changeChoice(for: request.subject) { choice in
+                    for (node, count) in senders { choice.served[.member(node), default: 0] += count }
+                }
+            }
             return PeerTransfer(
-                request, found: found, first: node, others: Array(nodes.dropFirst(position + 1)),
+                request, found: found, first: node, holders: holders,
                 caller: caller,
                 pieceLists: pieceLists, cluster: gossip.credentials.cluster,
                 observe: { [gossip] node, observation in gossip.observed(node, observation) },

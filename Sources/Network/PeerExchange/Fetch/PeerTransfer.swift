@@ -1,4 +1,5 @@
 package import ChunkStore
+package import FetchPlanning
 package import Gossip
 internal import Support
 internal import Synchronization
@@ -27,13 +28,28 @@ package final class PeerTransfer: Sendable {
         package init() {}
     }
 
+    /// The peers of a transfer.
+    package struct Holders: Sendable {
+        /// The peers that may have the body, in the order of their ranking.
+        package var ranked: [SourceEstimate]
+        package var ranking = SourceRanking()
+        /// Receives the bytes that each peer has sent of a verified piece.
+        package var served: @Sendable ([NodeID: Int64]) -> Void = { _ in }
+        /// Returns further peers for a running transfer, given those that it has had.
+        package var more: (@Sendable (_ known: [NodeID]) async -> [SourceEstimate])?
+
+        package init(_ ranked: [SourceEstimate]) { self.ranked = ranked }
+    }
+
     enum Event: Sendable {
+        case recruited(SourceEstimate)
         case found(NodeID, FindResponse)
         /// The peer does not have the body or is unreachable.
         case gone(NodeID, String)
         /// A peer is too busy to report its ranges.
         case busy
-        case piece(PeerTransferState.Query, Outcome)
+        case response(PeerTransferState.Query, Outcome)
+        case verified(PieceAssembly.Piece, digest: [UInt8], PeerTransferState.Verdict)
         /// Bytes of a slow partial piece, copied from a member at an offset; nil if the member does not serve
         /// them.
         case copied([UInt8]?, at: Int64, from: NodeID)
@@ -42,10 +58,10 @@ package final class PeerTransfer: Sendable {
         case tick
     }
 
-    /// The result of a piece request.
+    /// The result of a request for bytes.
     package enum Outcome: Sendable {
-        case written
-        /// The bytes do not match the piece list; they have this digest.
+        case bytes([UInt8])
+        /// The response has the wrong length, and this digest.
         case differs([UInt8])
         case busy(Duration)
         case failed(String)
@@ -56,25 +72,25 @@ package final class PeerTransfer: Sendable {
     package let size: Int64
     /// The signer of the piece list.
     package let signer: NodeID
-    private let transfer: TransferKey
-    private let first: NodeID
-    private let others: [NodeID]
+    let transfer: TransferKey
+    let holders: Holders
+    /// The peers with which the transfer starts. The first has sent `begun`.
+    private let starters: [SourceEstimate]
     private let begun: FindResponse
-    private let caller: any PeerCaller
+    let caller: any PeerCaller
     private let pieceLists: PieceListStore
     private let cluster: ClusterID
-    private let timeout: Timeouts
-    private let observe: @Sendable (NodeID, PeerObservation) -> Void
+    let timeout: Timeouts
+    let observe: @Sendable (NodeID, PeerObservation) -> Void
     private let penalize: @Sendable (NodeID, String) -> Void
     /// The peer that supplies the piece list, and the number of digests received from it.
     private let list: Mutex<(supplier: NodeID?, known: Int)>
 
     /// - Parameters:
     ///   - found: the response from `first`, with the start of a piece list.
-    ///   - others: further peers that may have the body, nearest first.
     /// - Returns: nil if the body cannot be fetched in pieces.
     package init?(
-        _ request: ContentRequest, found: FindResponse, first: NodeID, others: [NodeID],
+        _ request: ContentRequest, found: FindResponse, first: NodeID, holders: Holders,
         caller: any PeerCaller,
         pieceLists: PieceListStore,
         cluster: ClusterID, timeout: Timeouts = Timeouts(),
@@ -89,8 +105,10 @@ package final class PeerTransfer: Sendable {
         self.size = size
         signer = found.pieces?.signer ?? first
         transfer = found.transfer
-        self.first = first
-        self.others = others.filter { $0 != first }
+        self.holders = holders
+        let responder =
+            holders.ranked.first { $0.id.node == first } ?? SourceEstimate(.member(first), .neighbor)
+        starters = [responder] + holders.ranked.filter { $0.id != responder.id }.prefix(9)
         begun = found
         self.caller = caller
         self.pieceLists = pieceLists
@@ -116,13 +134,14 @@ package final class PeerTransfer: Sendable {
                 inbox.finish()
                 group.cancelAll()
             }
-            for node in [first] + others.prefix(9) {
-                group.addTask { await self.follow(node, known: node == self.first ? self.begun : nil, inbox) }
+            for (position, node) in starters.compactMap(\.id.node).enumerated() {
+                group.addTask { await self.follow(node, known: position == 0 ? self.begun : nil, inbox) }
             }
+            if holders.more != nil { group.addTask { await self.recruit(inbox) } }
             group.addTask {
-                await PeriodicTask.run(every: .milliseconds(50), starting: .afterInterval) {
-                    inbox.yield(.tick)
-                }
+                // Only a second peer can make up for a late response.
+                let interval = Duration.milliseconds(self.starters.count > 1 ? 20 : 50)
+                await PeriodicTask.run(every: interval, starting: .afterInterval) { inbox.yield(.tick) }
             }
             try await processEvents(events, inbox, ingest, reading, &group)
         }
@@ -130,8 +149,10 @@ package final class PeerTransfer: Sendable {
 
     /// Returns a reader for a node that cannot store the body.
     package func orderedReader(from offset: Int64) -> OrderedReader {
-        OrderedReader(
-            ask, transfer, range: offset..<max(offset, size), nodes: [first] + others.prefix(3),
+        var nodes = holders.ranked.prefix(4).compactMap(\.id.node)
+        if let first = starters.first?.id.node, !nodes.contains(first) { nodes.append(first) }
+        return OrderedReader(
+            ask, transfer, range: offset..<max(offset, size), nodes: nodes,
             caller: caller,
             timeout: timeout)
     }
@@ -143,11 +164,21 @@ package final class PeerTransfer: Sendable {
         let start = ContinuousClock.now
         var now: GossipTime { GossipTime() + (ContinuousClock.now - start) }
         var rng = GossipRandom()
+        let present = ingest.present
         var course = PeerTransferState(
-            transfer, size: size, from: [first] + others.prefix(9), isFed: begun.isFed,
-            present: ingest.present, in: cluster, timeout, now: now)
+            transfer, size: size, from: starters, isFed: begun.isFed, present: present,
+            ranking: holders.ranking,
+            in: cluster, timeout, now: now)
+        var assembly = PieceAssembly(size: size, arriving: ArrivingBytes.current)
+        for (number, parts) in await begunPieces(in: ingest, present: present) {
+            course.resume(number, gaps: parts.gaps)
+            assembly.resume(number, with: parts)
+        }
         var copy = PieceCopy(size: size)
-        defer { if !course.isDone { keep(copy, course) } }
+        defer {
+            for parts in assembly.finish() { caller.begunPieces?.keep(parts, of: transfer) }
+            if !course.isDone { keep(copy, course) }
+        }
         for await event in events {
             try Task.checkCancellation()
             switch event {
@@ -165,7 +196,25 @@ package final class PeerTransfer: Sendable {
                 copy.record(bytes, at: start, from: node, now: now)
             case .gone(let node, let reason): course.lose(node, reason)
             case .busy: course.recordBusyPeer()
-            case .piece(let question, let outcome): course.end(question, outcome, now: now)
+            case .recruited(let holder):
+                course.add(holder)
+                if let node = holder.id.node { group.addTask { await self.follow(node, known: nil, inbox) } }
+            case .response(let query, let outcome):
+                let arrival = course.end(query, outcome, now: now)
+                guard arrival != .redundant, case .bytes(let bytes) = outcome,
+                    let piece = assembly.add(bytes, for: query, isLast: arrival == .piece)
+                else { break }
+                let suspect = assembly.suspect(of: piece.number)
+                group.addTask {
+                    inbox.yield(await self.store(piece, digest: query.digest, suspect: suspect, in: ingest))
+                }
+            case .verified(let piece, let digest, let verdict):
+                course.settle(piece.number, by: digest, verdict, now: now)
+                if case .written = verdict {
+                    assembly.settle(piece, isRight: true)
+                } else {
+                    assembly.settle(piece, isRight: false)
+                }
             case .refused(let error): throw error
             case .tick: break
             }
@@ -173,11 +222,25 @@ package final class PeerTransfer: Sendable {
             for effect in course.drainEffects() { perform(effect) }
             if course.isDone { return }
             if let failure = course.failure(now: now) { throw failure }
-            while let question = course.next(reader: reading(), now: now, rng: &rng) {
-                group.addTask { inbox.yield(await self.fetch(question, into: ingest)) }
+            for query in course.queries(
+                reader: reading(), remotePart: caller.remotePartLimit, now: now, rng: &rng)
+            {
+                group.addTask { inbox.yield(.response(query, await self.fetch(query))) }
             }
         }
         throw PeerTransferFailure.cancelled
+    }
+
+    /// Asks for further peers while the transfer runs.
+    private func recruit(_ inbox: AsyncStream<Event>.Continuation) async {
+        var known = starters.compactMap(\.id.node)
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            for holder in await holders.more?(known) ?? [] {
+                guard let node = holder.id.node, !known.contains(node) else { continue }
+                known.append(node)
+                inbox.yield(.recruited(holder))
+            }
+        }
     }
 
     private func copied(_ range: Range<Int64>, of node: NodeID) async -> [UInt8]? {
@@ -271,44 +334,5 @@ package final class PeerTransfer: Sendable {
     private func giveUp(_ node: NodeID, _ reason: String, _ inbox: AsyncStream<Event>.Continuation) async {
         if !Task.isCancelled { observe(node, .failed) }
         inbox.yield(.gone(node, reason))
-    }
-
-    private func fetch(_ question: PeerTransferState.Query, into ingest: Ingest) async -> Event {
-        let range = PieceList.range(of: question.piece, size: size)
-        let reply: PeerReply
-        do throws(PeerFailure) {
-            let piece = PieceRequest(ask, transfer, range, digest: question.digest) {
-                await ingest.runs(in: range)
-            }
-            reply = try await caller.piece(piece, of: question.node, within: .piece(timeout.piece))
-        } catch {
-            if !Task.isCancelled { observe(question.node, .failed) }
-            return .piece(question, .failed("\(error)"))
-        }
-        switch reply {
-        case .ok(let bytes):
-            let actual = PieceListStore.digest(bytes)
-            guard bytes.count == Int(range.upperBound - range.lowerBound), actual == question.digest else {
-                return .piece(question, .differs(actual))
-            }
-            observe(question.node, .delivered)
-            do { try await ingest.write(bytes, at: range.lowerBound) } catch { return .refused(error) }
-            return .piece(question, .written)
-        case .busy(let pause): return .piece(question, .busy(.milliseconds(Int64(min(pause, 5000)))))
-        case .notCached, .denied, .unsupported, .failed:
-            return .piece(question, .failed("unexpected response: \(reply)"))
-        }
-    }
-}
-
-extension Ingest {
-    /// Reads the parts of a range that are present, each with its offset.
-    fileprivate func runs(in range: Range<Int64>) async -> [(start: Int64, bytes: [UInt8])] {
-        var runs: [(start: Int64, bytes: [UInt8])] = []
-        for run in present where run.overlaps(range) {
-            let part = run.clamped(to: range)
-            if let bytes = try? await read(part) { runs.append((part.lowerBound, bytes)) }
-        }
-        return runs
     }
 }

@@ -1,3 +1,4 @@
+package import FetchPlanning
 package import Gossip
 internal import Support
 
@@ -16,9 +17,18 @@ package struct PeerTransferState: Sendable {
     }
 
     package struct Query: Sendable {
-        package let piece: Int
+        package let request: FetchPlan.Request
+        /// The digest of the piece that the request is for.
         package let digest: [UInt8]
-        package let node: NodeID
+    }
+
+    /// The result of a piece's verification.
+    package enum Verdict: Sendable {
+        /// - wrongSenders: the peers whose parts of an earlier attempt differ from the piece.
+        case written(wrongSenders: [NodeID])
+        /// The bytes do not match the piece list; they have this digest.
+        /// - sender: nil if the bytes are from several sources.
+        case differs([UInt8], sender: NodeID?)
     }
 
     private let timeout: PeerTransfer.Timeouts
@@ -36,15 +46,17 @@ package struct PeerTransferState: Sendable {
     private var effects: [Effect] = []
 
     /// - Parameters:
-    ///   - nodes: the peers that may have the body; the first supplies the piece list.
+    ///   - holders: the peers that may have the body; the first supplies the piece list.
     ///   - isFed: whether the first peer is fetching from upstream.
     ///   - present: the ranges that this node already has.
     package init(
-        _ transfer: TransferKey, size: Int64, from nodes: [NodeID], isFed: Bool, present: [Range<Int64>] = [],
-        in cluster: ClusterID, _ timeout: PeerTransfer.Timeouts, now: GossipTime
+        _ transfer: TransferKey, size: Int64, from holders: [SourceEstimate], isFed: Bool,
+        present: [Range<Int64>] = [], ranking: SourceRanking = SourceRanking(), in cluster: ClusterID,
+        _ timeout: PeerTransfer.Timeouts, now: GossipTime
     ) {
+        let nodes = holders.compactMap(\.id.node)
         self.timeout = timeout
-        plan = FetchPlan(size: size)
+        plan = FetchPlan(size: size, ranking: ranking)
         judge = PieceArbiter(transfer: transfer, size: size, cluster: cluster, supplier: nodes.first)
         progress = now
         fed = isFed ? Array(nodes.prefix(1)) : []
@@ -52,8 +64,17 @@ package struct PeerTransferState: Sendable {
             let range = PieceList.range(of: piece, size: size)
             if present.contains(where: { $0.clamped(to: range) == range }) { plan.have(piece) }
         }
-        for node in nodes { plan.add(node) }
+        for holder in holders { plan.add(holder) }
     }
+
+    /// Takes on a further peer.
+    package mutating func add(_ holder: SourceEstimate) {
+        plan.add(holder)
+        if judge.supplier == nil { changeSupplier() }
+    }
+
+    /// Records that a piece lacks only `gaps`, because an earlier transfer has left the rest.
+    package mutating func resume(_ piece: Int, gaps: [Range<Int64>]) { plan.resume(piece, gaps: gaps) }
 
     package var isDone: Bool { plan.isDone }
     /// Returns a piece's digest from the piece list, or nil if it is not known yet.
@@ -109,34 +130,56 @@ package struct PeerTransferState: Sendable {
         if node == judge.supplier { changeSupplier() }
     }
 
-    /// Handles the result of a piece request.
-    package mutating func end(_ question: Query, _ outcome: PeerTransfer.Outcome, now: GossipTime) {
-        let (piece, node) = (question.piece, question.node)
+    /// Handles the result of a request.
+    @discardableResult
+    package mutating func end(_ query: Query, _ outcome: PeerTransfer.Outcome, now: GossipTime)
+        -> FetchPlan.Arrival
+    {
+        let request = query.request
         switch outcome {
-        case .written:
-            progress = now
-            busySince = nil
-            plan.arrived(piece, from: node, now: now)
-            // The list was right about this piece, so any peer that sent different bytes is at fault.
-            convict(judge.wrote(piece, by: question.digest), of: piece)
+        case .bytes:
+            (progress, busySince) = (now, nil)
+            return plan.arrived(request, now: now)
         case .differs(let actual):
-            plan.failed(piece, from: node, now: now)
-            switch judge.differs(piece, from: node, by: question.digest, actual: actual) {
-            case .moot: break
-            case .accused: plan.drop(node)
-            case .withdrawn(let withdrawal):
-                convict(withdrawal.convicted, of: piece)
-                for liar in withdrawal.badPeers { plan.drop(liar) }
-                for innocent in withdrawal.cleared { plan.forgive(innocent) }
-                plan.forgetList()
-                changeSupplier()
-            }
+            plan.failed(request, now: now)
+            accuse(request.node, of: request.piece, by: query.digest, actual: actual)
         case .busy(let pause):
             busySince = busySince ?? now
-            plan.failed(piece, from: node, pause: pause, now: now)
+            plan.failed(request, pause: pause, now: now)
         case .failed(let reason):
-            lastReason = "\(node): \(reason)"
-            plan.failed(piece, from: node, now: now)
+            lastReason = "\(request.node): \(reason)"
+            plan.failed(request, now: now)
+        }
+        return .redundant
+    }
+
+    /// Handles the verification of a piece against `digest`.
+    package mutating func settle(_ piece: Int, by digest: [UInt8], _ verdict: Verdict, now: GossipTime) {
+        progress = now
+        switch verdict {
+        case .written(let wrongSenders):
+            plan.have(piece)
+            // The list was right about this piece, so any peer that sent different bytes is at fault.
+            let convicted = judge.wrote(piece, by: digest, wrongSenders: wrongSenders)
+            convict(convicted, of: piece)
+            for liar in convicted { plan.drop(liar) }
+            if let supplier = judge.supplier, convicted.contains(supplier) { changeSupplier() }
+        case .differs(let actual, let sender):
+            plan.reject(piece)
+            if let sender { accuse(sender, of: piece, by: digest, actual: actual) }
+        }
+    }
+
+    private mutating func accuse(_ node: NodeID, of piece: Int, by digest: [UInt8], actual: [UInt8]) {
+        switch judge.differs(piece, from: node, by: digest, actual: actual) {
+        case .moot: break
+        case .accused: plan.drop(node)
+        case .withdrawn(let withdrawal):
+            convict(withdrawal.convicted, of: piece)
+            for liar in withdrawal.badPeers { plan.drop(liar) }
+            for innocent in withdrawal.cleared { plan.forgive(innocent) }
+            plan.forgetList()
+            changeSupplier()
         }
     }
 
@@ -149,13 +192,19 @@ package struct PeerTransferState: Sendable {
         effects.append(.forgetList)
     }
 
-    /// Returns the next request, or nil if there is none at present.
-    /// - Parameter reader: the lowest offset at which a reader is waiting.
-    package mutating func next(reader: Int64, now: GossipTime, rng: inout GossipRandom) -> Query? {
-        guard let (piece, node) = plan.next(reader: reader, now: now, rng: &rng),
-            let digest = judge.digest(of: piece)
-        else { return nil }
-        return Query(piece: piece, digest: digest, node: node)
+    /// Returns the requests to send now.
+    /// - Parameters:
+    ///   - reader: the lowest offset at which a reader is waiting.
+    ///   - remotePart: the maximum size of a request to another zone.
+    package mutating func queries(
+        reader: Int64, remotePart: Int64 = .max, now: GossipTime, rng: inout GossipRandom
+    )
+        -> [Query]
+    {
+        plan.limits.remotePart = remotePart
+        return plan.requests(reader: reader, now: now, rng: &rng).compactMap { request in
+            judge.digest(of: request.piece).map { Query(request: request, digest: $0) }
+        }
     }
 
     /// Returns the reason to give up, or nil if the transfer should continue.

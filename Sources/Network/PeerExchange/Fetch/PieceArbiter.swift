@@ -125,11 +125,12 @@ package struct PieceArbiter: Sendable {
     // MARK: pieces
 
     /// Records a piece that matched the digest that it was requested with.
+    /// - Parameter wrongSenders: the peers that sent different bytes for a part of it.
     /// - Returns: the newly convicted peers, which sent different bytes for this piece.
-    package mutating func wrote(_ piece: Int, by digest: [UInt8]) -> [NodeID] {
+    package mutating func wrote(_ piece: Int, by digest: [UInt8], wrongSenders: [NodeID] = []) -> [NodeID] {
         written[piece] = digest
         guard digest == self.digest(of: piece) else { return [] }
-        let badPeers = accused.filter { $0.piece == piece }.map(\.node)
+        let badPeers = accused.filter { $0.piece == piece }.map(\.node) + wrongSenders
         accused.removeAll { $0.piece == piece }
         return badPeers.filter { convicted.insert($0).inserted }
     }

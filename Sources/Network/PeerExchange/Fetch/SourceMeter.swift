@@ -63,8 +63,10 @@ package final class SourceMeter: Sendable {
 
     private struct Link {
         var rate = RateEstimate()
-        /// The time until a server began its last response.
+        /// The time until a server began its last response, or the round trip to a member.
         var responseTime: Duration?
+        /// The zone of a member that is not a neighbor.
+        var remoteZone: Zone?
         var lastTrial: GossipTime?
     }
 
@@ -99,6 +101,16 @@ package final class SourceMeter: Sendable {
         return Request(self, source)
     }
 
+    /// Records a reply of `count` bytes that has just arrived from a member.
+    package func noteReply(
+        _ count: Int, _ evidence: RateEstimate.Evidence, from node: NodeID, asked: GossipTime
+    ) {
+        guard count >= RateEstimate.smallestReply else { return }
+        update(.member(node)) { link, now in
+            link.rate.replied(count, evidence, asked: asked, roundTrip: link.responseTime ?? .zero, now: now)
+        }
+    }
+
     /// Records the time until a server began a response.
     package func noteResponse(of source: SourceID, after time: Duration) {
         update(source) { link, _ in link.responseTime = time }
@@ -127,11 +139,21 @@ package final class SourceMeter: Sendable {
     /// The servers that this node has fetched from.
     package var servers: [SourceID] { links.withLock { $0.keys.filter { $0.node == nil } } }
 
+    /// Returns the estimate of a member. An unmeasured member of another zone has the best rate of that zone, whose
+    /// members share a link.
     package func estimate(of member: PeerStanding) -> SourceEstimate {
-        SourceEstimate(
-            .member(member.node), member.isNeighbor ? .neighbor : .otherZone, roundTrip: member.roundTrip,
-            rate: measurement(of: .member(member.node))?.rate, place: member.place,
-            isDemoted: member.isDemoted)
+        let (id, now) = (SourceID.member(member.node), now)
+        let rate: Double? = links.withLock { links in
+            links[id, default: Link()].responseTime = member.roundTrip
+            links[id]?.remoteZone = member.isNeighbor ? nil : member.zone
+            if let own = links[id]?.rate.measurement(now: now) { return own.rate }
+            guard !member.isNeighbor else { return nil }
+            return links.values.lazy.filter { $0.remoteZone == member.zone }
+                .compactMap { $0.rate.measurement(now: now)?.rate }.max()
+        }
+        return SourceEstimate(
+            id, member.isNeighbor ? .neighbor : .otherZone, roundTrip: member.roundTrip, rate: rate,
+            place: member.place, isDemoted: member.isDemoted)
     }
 
     package func estimate(ofServer name: String, _ kind: SourceEstimate.Kind) -> SourceEstimate {

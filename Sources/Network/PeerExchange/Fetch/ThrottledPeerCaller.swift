@@ -1,32 +1,31 @@
 package import Bandwidth
+internal import FetchPlanning
 package import Gossip
 internal import Support
 internal import Synchronization
 
 /// A `PeerCaller` that applies the bandwidth limit to calls to other zones, leaves calls within the zone
-/// unthrottled, and counts the received bytes.
+/// unthrottled, counts the received bytes, and measures the members.
 package struct ThrottledPeerCaller: PeerCaller {
     private let caller: any PeerCaller
     private let bandwidth: BandwidthLimiter
+    private let meter: SourceMeter
     private let isNeighbour: @Sendable (NodeID) -> Bool
     private let links = LinkWindows()
     private let begun = PartialPieceStore()
     private let slow = SlowResponses()
 
     package init(
-        _ caller: any PeerCaller, bandwidth: BandwidthLimiter,
+        _ caller: any PeerCaller, bandwidth: BandwidthLimiter, meter: SourceMeter = SourceMeter(),
         isNeighbour: @escaping @Sendable (NodeID) -> Bool
     ) {
-        (self.caller, self.bandwidth, self.isNeighbour) = (caller, bandwidth, isNeighbour)
+        (self.caller, self.bandwidth, self.meter, self.isNeighbour) = (caller, bandwidth, meter, isNeighbour)
     }
 
     package func call(
         _ request: PeerRequest, of peer: NodeID, within timeout: CallTimeout
     ) async throws(PeerFailure) -> PeerReply {
-        guard !isNeighbour(peer) else {
-            return counted(
-                try await caller.call(request, of: peer, within: timeout), to: request, from: .neighbour)
-        }
+        guard !isNeighbour(peer) else { return try await call(request, of: peer, within: timeout, over: nil) }
         if case .bytes(let contentRequest, let transfer, let range) = request {
             var piece =
                 begun.remove(transfer, at: range.lowerBound, from: peer).flatMap {
@@ -47,35 +46,71 @@ package struct ThrottledPeerCaller: PeerCaller {
 
     package func isNear(_ peer: NodeID) -> Bool { isNeighbour(peer) }
 
-    package func piece(
-        _ wanted: PieceRequest, of peer: NodeID, within timeout: CallTimeout
+    package var remotePartLimit: Int64 { bandwidth.grain }
+
+    package func part(
+        _ range: Range<Int64>, of request: ContentRequest, _ transfer: TransferKey, from peer: NodeID,
+        within timeout: CallTimeout
     ) async throws(PeerFailure) -> PeerReply {
-        guard !isNeighbour(peer) else { return try await call(wanted.request, of: peer, within: timeout) }
-        let empty = PartialPiece(wanted.range, digest: wanted.digest)
-        var piece = begun.remove(wanted.transfer, at: wanted.range.lowerBound) ?? empty
-        piece.digest = piece.digest ?? wanted.digest
-        if piece.range != wanted.range || piece.digest != wanted.digest { piece = empty }
-        for run in await wanted.cached() { piece.add(run.bytes, at: run.start) }
-        let isJoined = piece.count > 0
-        var failure = await complete(&piece, wanted.ask, wanted.transfer, of: peer, within: timeout)
-        if isJoined, piece.whole != nil, !piece.isRight {
-            // It is not known yet which source sent the bad part, so fetch the whole piece from this member.
-            ArrivingBytes.current?.markSuspect(piece)
-            piece = empty
-            failure = await complete(&piece, wanted.ask, wanted.transfer, of: peer, within: timeout)
+        let request = PeerRequest.bytes(request, transfer, range)
+        guard !isNeighbour(peer) else {
+            if range.count == PeerExchange.pieceLength {
+                return try await call(request, of: peer, within: timeout, over: nil)
+            }
+            return try await outlastingCancellation {
+                await answer(to: request, of: peer, within: timeout, over: nil)
+            }
         }
-        if let whole = piece.whole { return .ok(whole) }
-        begun.keep(piece, of: wanted.transfer)
-        return try failure?.get() ?? .failed("the request was canceled")
+        let turn = links.begin(of: ArrivingBytes.current.map { ObjectIdentifier($0) }, at: peer)
+        let (stream, question) = await admit(range, of: turn, at: peer)
+        links.asked(turn, at: peer)
+        guard !Task.isCancelled else {
+            links.end(question, at: peer, isAnswered: false)
+            throw .closed("the request was canceled")
+        }
+        return try await outlastingCancellation {
+            let result = await answer(to: request, of: peer, within: timeout, over: stream)
+            links.end(question, at: peer, isAnswered: result.covers(range))
+            return result
+        }
     }
 
+    /// Waits until the bandwidth limit and the link's window allow a request to another zone.
+    private func admit(_ range: Range<Int64>, of turn: LinkWindows.Piece, at peer: NodeID) async -> (
+        ThrottledStream, LinkWindow.Query
+    ) {
+        let stream = bandwidth.stream(expecting: Int64(range.count))
+        await stream.waitForBandwidth()
+        return (stream, await links.waitForWindow(for: Int64(range.count), of: turn, at: peer))
+    }
+
+    /// Runs a call that continues if the caller is canceled. The member sends its reply anyway, and that of a member
+    /// that was too slow for a transfer is the only measurement of it.
+    private func outlastingCancellation(
+        _ call: @escaping @Sendable () async -> Result<PeerReply, PeerFailure>
+    )
+        async throws(PeerFailure) -> PeerReply
+    {
+        let result = OneShot<Result<PeerReply, PeerFailure>>()
+        if !Task.isCancelled { Task { result.fulfil(await call()) } }
+        guard let result = try? await result.value() else { throw .closed("the request was canceled") }
+        return try result.get()
+    }
+
+    /// - Parameter stream: nil for a neighbor.
     private func call(
-        _ request: PeerRequest, of peer: NodeID, within timeout: CallTimeout, over stream: ThrottledStream
+        _ request: PeerRequest, of peer: NodeID, within timeout: CallTimeout, over stream: ThrottledStream?
     ) async throws(PeerFailure) -> PeerReply {
+        let asked = meter.now
         let reply = try await caller.call(request, of: peer, within: timeout)
-        if case .ok(let bytes) = reply { stream.recordReceived(bytes.count) }
+        if case .ok(let bytes) = reply {
+            stream?.recordReceived(bytes.count)
+            if let evidence = request.evidence {
+                meter.noteReply(bytes.count, evidence, from: peer, asked: asked)
+            }
+        }
         if case .busy = reply { slow.add(request) }
-        return counted(reply, to: request, from: .otherZone)
+        return counted(reply, to: request, from: stream == nil ? .neighbour : .otherZone)
     }
 
     private func counted(_ reply: PeerReply, to request: PeerRequest, from trafficSource: TrafficSource)
@@ -98,16 +133,7 @@ package struct ThrottledPeerCaller: PeerCaller {
         _ piece: inout PartialPiece, _ request: ContentRequest, _ transfer: TransferKey, of peer: NodeID,
         within timeout: CallTimeout
     ) async -> Result<PeerReply, PeerFailure>? {
-        let arriving = ArrivingBytes.current
-        let before = piece.count
-        let windowPiece = links.begin(of: arriving.map { ObjectIdentifier($0) }, at: peer)
-        let whole = piece.range
-        arriving?.hold(piece)
-        arriving?.add(before)
-        defer {
-            arriving?.add(-piece.count)
-            arriving?.release(piece)
-        }
+        let windowPiece = links.begin(of: nil, at: peer)
         return await withTaskGroup(of: (Range<Int64>, Result<PeerReply, PeerFailure>).self) { group in
             let broken = Flag()
             for gap in piece.gaps {
@@ -116,20 +142,12 @@ package struct ThrottledPeerCaller: PeerCaller {
                     let part =
                         start..<min(start + min(bandwidth.grain, links.grain(of: peer)), gap.upperBound)
                     start = part.upperBound
-                    let stream = bandwidth.stream(expecting: Int64(part.count))
-                    await stream.waitForBandwidth()
-                    let question = await links.waitForWindow(
-                        for: Int64(part.count), of: windowPiece, at: peer)
+                    let (stream, question) = await admit(part, of: windowPiece, at: peer)
                     group.addTask {
                         let result = await answer(
                             to: .bytes(request, transfer, part), of: peer, within: timeout, over: stream)
-                        if result.covers(part), case .success(.ok(let bytes)) = result {
-                            arriving?.hold(bytes, at: part.lowerBound, of: whole)
-                            arriving?.add(Int64(part.count))
-                        } else {
-                            // Set the flag before the next part is admitted.
-                            broken.isSet.store(true, ordering: .relaxed)
-                        }
+                        // Set the flag before the next part is admitted.
+                        if !result.covers(part) { broken.isSet.store(true, ordering: .relaxed) }
                         links.end(question, at: peer, isAnswered: result.covers(part))
                         return (part, result)
                     }
@@ -149,7 +167,7 @@ package struct ThrottledPeerCaller: PeerCaller {
     }
 
     private func answer(
-        to request: PeerRequest, of peer: NodeID, within timeout: CallTimeout, over stream: ThrottledStream
+        to request: PeerRequest, of peer: NodeID, within timeout: CallTimeout, over stream: ThrottledStream?
     ) async -> Result<PeerReply, PeerFailure> {
         do throws(PeerFailure) {
             return .success(try await call(request, of: peer, within: timeout, over: stream))
@@ -193,6 +211,16 @@ extension PeerRequest {
         case .find(_, _, _, _, let wantsBytes): wantsBytes
         case .bytes, .recipe, .chunks, .layerDelta, .tunnel: true
         case .exchange, .statement, .ping, .trial, .hosting, .service: false
+        }
+    }
+
+    /// What the time of a large reply says about the link, or nil if it says nothing.
+    fileprivate var evidence: RateEstimate.Evidence? {
+        switch self {
+        case .bytes: .stored
+        case .layerDelta, .service: .prepared
+        case .tunnel: .relayed
+        case .find, .recipe, .chunks, .exchange, .statement, .ping, .trial, .hosting: nil
         }
     }
 

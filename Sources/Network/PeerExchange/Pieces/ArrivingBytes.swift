@@ -22,11 +22,6 @@ package final class ArrivingBytes: Sendable {
 
     package func hold(_ piece: PartialPiece) { pieces.withLock { $0[piece.range.lowerBound] = piece } }
 
-    /// Adds a part to a piece.
-    func hold(_ bytes: [UInt8], at start: Int64, of piece: Range<Int64>) {
-        pieces.withLock { $0[piece.lowerBound, default: PartialPiece(piece)].add(bytes, at: start) }
-    }
-
     package func release(_ piece: PartialPiece) { pieces.withLock { $0[piece.range.lowerBound] = nil } }
 
     /// Records the sources of the parts of a piece that failed verification.

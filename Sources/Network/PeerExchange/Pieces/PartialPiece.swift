@@ -65,6 +65,11 @@ package struct PartialPiece: Sendable {
         }
     }
 
+    /// The number of bytes that each member sent.
+    var senders: [NodeID: Int64] {
+        contributors.reduce(into: [:]) { $0[$1.value, default: 0] += Int64(parts[$1.key]?.count ?? 0) }
+    }
+
     /// Returns the bytes of `run`, or nil if any are missing.
     func bytes(_ run: Range<Int64>) -> [UInt8]? {
         guard range.clamped(to: run) == run, !gaps.contains(where: { $0.overlaps(run) }) else { return nil }

@@ -8,10 +8,14 @@ package protocol PeerCaller: Sendable {
         _ request: PeerRequest, of peer: NodeID, within timeout: CallTimeout
     ) async throws(PeerFailure) -> PeerReply
 
-    /// Requests a piece from a member, or only the parts of it that this node lacks.
-    func piece(
-        _ piece: PieceRequest, of peer: NodeID, within timeout: CallTimeout
+    /// Requests bytes of a body in one call, after the earlier requests for that body.
+    func part(
+        _ range: Range<Int64>, of request: ContentRequest, _ transfer: TransferKey, from peer: NodeID,
+        within timeout: CallTimeout
     ) async throws(PeerFailure) -> PeerReply
+
+    /// The maximum size of a part from another zone under the current bandwidth limit, in bytes.
+    var remotePartLimit: Int64 { get }
 
     /// The partial pieces left by interrupted transfers.
     var begunPieces: PartialPieceStore? { get }
@@ -21,35 +25,18 @@ package protocol PeerCaller: Sendable {
 }
 
 extension PeerCaller {
-    package func piece(
-        _ piece: PieceRequest, of peer: NodeID, within timeout: CallTimeout
+    package func part(
+        _ range: Range<Int64>, of request: ContentRequest, _ transfer: TransferKey, from peer: NodeID,
+        within timeout: CallTimeout
     ) async throws(PeerFailure) -> PeerReply {
-        try await call(piece.request, of: peer, within: timeout)
+        try await call(.bytes(request, transfer, range), of: peer, within: timeout)
     }
+
+    package var remotePartLimit: Int64 { .max }
 
     package var begunPieces: PartialPieceStore? { nil }
 
     package func isNear(_ peer: NodeID) -> Bool { true }
-}
-
-/// A request for a piece of a body, with its digest from the signed piece list.
-package struct PieceRequest: Sendable {
-    package let ask: ContentRequest
-    package let transfer: TransferKey
-    package let range: Range<Int64>
-    package let digest: [UInt8]
-    /// Reads the parts of the piece that are already present, each with its offset.
-    package let cached: @Sendable () async -> [(start: Int64, bytes: [UInt8])]
-
-    package init(
-        _ request: ContentRequest, _ transfer: TransferKey, _ range: Range<Int64>, digest: [UInt8],
-        cached: @escaping @Sendable () async -> [(start: Int64, bytes: [UInt8])] = { [] }
-    ) {
-        (self.ask, self.transfer, self.range) = (request, transfer, range)
-        (self.digest, self.cached) = (digest, cached)
-    }
-
-    package var request: PeerRequest { .bytes(ask, transfer, range) }
 }
 
 /// The timeouts for a reply.

@@ -184,7 +184,7 @@ package final class ClusterRuntime: Sendable {
         let age = RevocationAge(
             limit: oldest > .zero ? oldest : nil, age: { gossip.revocationAge }, logger: logger)
         let meter = SourceMeter(bandwidth: bandwidth)
-        let caller = ThrottledPeerCaller(connections, bandwidth: bandwidth) { node in
+        let caller = ThrottledPeerCaller(connections, bandwidth: bandwidth, meter: meter) { node in
             gossip.members.first { $0.node == node }?.zone == credentials.zone
         }
         let network = PeerNetwork(
