@@ -101,8 +101,7 @@ def three_holders(run: Run) -> None:
 
 
 def near_and_far_zone(run: Run) -> None:
-    parts = executables(3 * MB)
-    images = images_of(run, {f"app{number}:1": [next(parts)] for number in range(6)})
+    images = images_of(run, {f"app{number}:1": [os.urandom(3 * MB)] for number in range(6)})
     tiny = images_of(run, {f"tiny{number}:1": [os.urandom(300)] for number in range(10)})
     for _ in run.rounds:
         with run.lab() as lab:

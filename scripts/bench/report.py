@@ -24,7 +24,15 @@ from typing import Any, NamedTuple
 
 from . import headline_chart, link_chart
 from .peers_run import BASELINE
-from .report_rows import Results, Row, combine_cases, markdown_table, number, printed, ratio
+from .report_rows import (
+    Results,
+    Row,
+    combine_cases,
+    markdown_table,
+    number,
+    printed,
+    ratio,
+)
 from .results import OURS
 from .rounds import ROUNDS
 
