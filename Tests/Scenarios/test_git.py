@@ -24,7 +24,7 @@ class GitServer(Server):
         self.folder, self.active, self.peak, self.lock = folder, 0, 0, threading.Lock()
         super().__init__()
         request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=git -keyout key -out ca.crt"
-        subprocess.run([*request.split(), "-addext", "subjectAltName=DNS:git.test,IP:127.0.0.1"], cwd=folder, check=True, capture_output=True)
+        subprocess.run([*request.split(), "-addext", f"subjectAltName=DNS:git.test,IP:{self.address}"], cwd=folder, check=True, capture_output=True)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(folder / "ca.crt", folder / "key")
         accept = self.listener.get_request

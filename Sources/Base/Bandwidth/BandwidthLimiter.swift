@@ -179,6 +179,9 @@ public final class ThrottledStream: Sendable {
 
     deinit { bandwidth.end(id, flow) }
 
+    /// The current limit of all streams together in bytes per second, or 0 if unlimited.
+    public var rate: Int64 { bandwidth.rate }
+
     /// Waits until more bytes may be read. Returns immediately if the task is cancelled.
     public func waitForBandwidth() async {
         let start = ContinuousClock.now

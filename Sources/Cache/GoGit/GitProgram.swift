@@ -2,6 +2,7 @@ import FeatureSettings
 import NIOPosix
 import Support
 import Synchronization
+import Upstream
 
 import class FoundationEssentials.ProcessInfo
 
@@ -93,13 +94,48 @@ final class GitProgram: Sendable {
         _ command: GitCommand, in folder: String?, limit: Int = 64 << 20, within time: Duration,
         silence: Duration? = nil, pace: GitThrottle? = nil
     ) throws(GitFailure) -> (output: [UInt8], ending: ChildProcess.Ending) {
-        var invocation = invocation(command, in: folder, within: time, silence: silence)
-        if let pace, let folder { invocation.isPaused = { pace.mustPause(folder) } }
+        let invocation = invocation(command, in: folder, within: time, silence: silence)
         do throws(ChildProcess.Failure) {
-            return try ChildProcess.run(invocation, limit: limit)
+            guard let pace, let folder else { return try ChildProcess.run(invocation, limit: limit) }
+            let relay = command.remote.flatMap { Self.relay(to: $0, for: invocation, pace: pace) }
+            let result = try Self.run(invocation, in: folder, limit: limit, pace: pace, relay: relay)
+            guard result.ending.status != 0, relay?.outcome.carriedAll == false else {
+                return result
+            }
+            // On its own, git can follow a redirect, or report why the server is unreachable.
+            return try Self.run(invocation, in: folder, limit: limit, pace: pace, relay: nil)
         } catch {
             throw failure(error, command)
         }
+    }
+
+    /// Returns nil unless git would connect to `remote` directly over HTTPS.
+    private static func relay(
+        to remote: GitRemote, for invocation: ChildProcess.Invocation, pace: GitThrottle
+    )
+        -> GitRelay?
+    {
+        let variables = invocation.environment ?? [:]
+        let hasProxy = ["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"].contains {
+            variables[$0]?.isEmpty == false
+        }
+        guard remote.scheme == .https, !hasProxy || variables["no_proxy"] == "*" else { return nil }
+        return try? GitRelay(to: UpstreamURL(parsing: remote.server).origin, throttle: pace)
+    }
+
+    private static func run(
+        _ invocation: ChildProcess.Invocation, in folder: String, limit: Int, pace: GitThrottle,
+        relay: GitRelay?
+    ) throws(ChildProcess.Failure) -> (output: [UInt8], ending: ChildProcess.Ending) {
+        let pipe: GitPackPipe
+        do { pipe = try GitPackPipe(in: folder, throttle: pace, relay: relay?.outcome) } catch {
+            throw .system("cannot create a pipe in \(folder): \(error)")
+        }
+        defer { withExtendedLifetime((pipe, relay)) {} }
+        var invocation = invocation
+        invocation.environment?.merge(pipe.variables.merging(relay?.variables ?? [:]) { $1 }) { $1 }
+        invocation.isPaused = { pace.isHoldingBack }
+        return try ChildProcess.run(invocation, limit: limit)
     }
 
     /// Runs a command and streams its output, of any length, to `consume`. Blocks until the command exits.

@@ -4,7 +4,7 @@ import NIOCore
 ///
 /// Every later stage runs once per read: the parser, the client, the file write, the hash and the readers of
 /// the body. A fast body is therefore read in large pieces, and a slow one as it arrives.
-enum ReceiveBuffer {
+package enum ReceiveBuffer {
     /// The initial and minimum size in bytes.
     static let smallest = 64 << 10
     /// The maximum size in bytes. For a large body, a quarter of this size costs a third more CPU time; twice
@@ -25,6 +25,12 @@ enum ReceiveBuffer {
             // Deliver each read immediately instead of batching it with further reads.
             channel.setOption(.maxMessagesPerRead, value: 1)
         }
+    }
+
+    /// Sizes both buffers of a connection that carries a single transfer. Call it on the channel's event loop.
+    package static func prepare(_ channel: any Channel, forRate rate: Int64) -> EventLoopFuture<Void> {
+        if let size = socketSize(rate: rate / 4, transfers: 1) { setSocketSize(size, on: channel) }
+        return set(on: channel, atMost: rate)
     }
 
     /// Returns the size of the kernel's buffer under a bandwidth limit, or nil to let the kernel tune it.
