@@ -50,7 +50,10 @@ final class ChunkBases: Sendable {
             && trust.allows(base.name, isPublic: base.isPublic)
             && seen.insert(base.name.digest).inserted
         {
-            choice.bases.append(base)
+            // A stored copy would be used instead of the neighbor's, which may not have the visibility that it claims.
+            if (try? await context.store.access(of: base.name.digest)) != .private {
+                choice.bases.append(base)
+            }
         }
         choice.bases = await context.affordable(choice.bases, for: target)
         return choice
