@@ -79,6 +79,13 @@ struct DeltaPlanTests {
         Row(
             "a stopped delta has not failed", [accepted, .ended, .deltaFailed(.failed)],
             [.startDownload, .stopDownload]),
+        Row(
+            "a faster server is no failure", [accepted, .outpaced, .abandon(.failed)],
+            [.startDownload, .stopDownload, .count(.fastLink)]),
+        Row(
+            "neighbors leave the decision open",
+            [.askedNeighbors, doubtful, .wantDelta, accepted, .abandon(.fastLink), .leftNeighbors],
+            [.request, .startDownload, .stopDownload], .undecided),
         Row("nothing starts after the end", [.ended, accepted, paced, .wantDelta], []),
         Row(
             "a private delta follows a public response",
@@ -106,6 +113,8 @@ struct DeltaPlanTests {
         ([accepted], false),
         ([paced, .wantDelta, accepted, .basesChosen], true),
         ([paced, .interrupted], false),
+        ([doubtful, .interrupted], true),
+        ([accepted, .seeksChunks, .doubted(size: 1000)], true),
         ([doubtful, .wantDelta, .waitedForBases], true),
         ([doubtful, .wantDelta, accepted, .waitedForBases, .basesChosen], true),
         ([doubtful, .wantDelta, accepted, .basesChosen, .waitedForBases], false),
