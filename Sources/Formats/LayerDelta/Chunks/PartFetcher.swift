@@ -87,11 +87,13 @@ final class PartFetcher: Sendable {
             }
             if places.count > ChunkRequest.nodeLimit { (places, split) = (groups, split.map { _ in false }) }
         }
-        guard places.reduce(0, { $0 + ($1?.count ?? 0) }) <= list.length else { return nil }
+        let heldLength = places.reduce(0) { $0 + ($1?.count ?? 0) }
+        guard heldLength <= list.length else { return nil }
         var missing: WireReader?
         if places.contains(nil) {
             let room = Int64(list.packedLength - spent) + account.withLock { $0.credit } / share(of: list)
-            let limit = Int(min(Int64(ChunkSender.replyLimit), max(0, room)))
+            // What a part stands for is only an estimate, which must not end an exchange that saves much.
+            let limit = min(ChunkSender.replyLimit, 4 * heldLength >= list.length ? .max : Int(max(0, room)))
             missing = try await ask(
                 .bytes(limit: limit, split: split, missing: places.map { $0 == nil }), part, &spent)
         }

@@ -37,6 +37,8 @@ final class TargetReader: @unchecked Sendable {
     private var waiting: [Waiting] = []
     /// The uncompressed bytes that the pieces and the windows so far cover.
     private var (described, emitted) = (Int64(0), Int64(0))
+    /// The bytes of the blob that the pieces so far stand for.
+    private var packed: Int64 = 0
 
     /// - Parameter windowSizes: the windows double in size from the lower bound, so that the first frame is early.
     init(
@@ -79,12 +81,13 @@ final class TargetReader: @unchecked Sendable {
     }
 
     private func read(_ isCancelled: () -> Bool) throws -> [UInt8]? {
-        let start = unpacker.offset
         guard let output = try unpacker.next(isCancelled: isCancelled) else { return nil }
         for piece in output.pieces {
             described += Int64(piece.length)
             waiting.append(
-                Waiting(piece: piece, end: described, packedEnd: unpacker.offset, packedStart: start))
+                Waiting(piece: piece, end: described, packedEnd: unpacker.offset, packedStart: packed))
+            // The unpacker has already read the first run when it returns the gzip header.
+            packed = if case .copy(let length) = piece { packed + Int64(length) } else { unpacker.offset }
         }
         return output.bytes
     }

@@ -3,8 +3,8 @@ import Support
 
 /// Rewrites tar and zip headers relative to their predecessors, so that the time of a build, the version in a module's
 /// paths and the offsets in a zip's directory do not change every header. It is reversible for any bytes.
-enum HeaderFilter {
-    static func apply(to bytes: consuming [UInt8]) -> [UInt8] {
+package enum HeaderFilter {
+    package static func apply(to bytes: consuming [UInt8]) -> [UInt8] {
         var bytes = bytes
         bytes.withUnsafeMutableBufferPointer { toggleTarHeaders(in: $0, restores: false) }
         var (output, position, previous) = (WireWriter(capacity: bytes.count + 64), 0, ZipRecord())
@@ -23,7 +23,7 @@ enum HeaderFilter {
     }
 
     /// - Parameter limit: the most bytes in the result.
-    static func restore(_ filtered: [UInt8], limit: Int) throws -> [UInt8] {
+    package static func restore(_ filtered: [UInt8], limit: Int) throws -> [UInt8] {
         var (bytes, position, previous) = ([UInt8](), 0, ZipRecord())
         bytes.reserveCapacity(limit)
         while let (start, kind) = ZipRecord.find(in: filtered, from: position), bytes.count <= limit {
