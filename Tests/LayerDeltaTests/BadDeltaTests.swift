@@ -55,12 +55,29 @@ struct BadDeltaTests {
             seeds.append([DeltaCheck.Kind.zstdRun.rawValue] + writer.bytes + content)
             seeds.append([DeltaCheck.Kind.layer.rawValue] + stream)
         }
+        seeds += try await chunkSeeds()
         if ProcessInfo.processInfo.environment["EDGENODE_WRITE_CORPUS"] == "1" {
             for (number, seed) in seeds.enumerated() {
                 try Data(seed).write(to: Samples.tests.appendingPathComponent("Corpus/delta/\(number)"))
             }
         }
         return seeds
+    }
+
+    private static func chunkSeeds() async throws -> [[UInt8]] {
+        let calls = try await ChunkCheck.exchange(ChunkCheck.target, bases: [ChunkCheck.base]).calls
+        var replies = WireWriter()
+        for call in calls { replies.writeBlock(call.reply) }
+        let requests = try await calls.map(\.request) + [ChunkCheck.summary(of: ChunkCheck.target).encoded]
+        let tarHeader = [UInt8](repeating: 0x31, count: 257) + "ustar".utf8 + text[..<300]
+        let directoryEntry: [UInt8] = [0x50, 0x4b, 1, 2] + repeatElement(0, count: 42)
+        let layers = [
+            Samples.gzip(Samples.zip([text], time: 1)),
+            tarHeader + tarHeader + directoryEntry + directoryEntry,
+        ]
+        return [[DeltaCheck.Kind.chunkReplies.rawValue] + replies.bytes]
+            + requests.map { [DeltaCheck.Kind.chunkRequest.rawValue] + $0 }
+            + layers.map { [DeltaCheck.Kind.chunkedLayer.rawValue] + $0 }
     }
 
     @Test func mutatedInputsNeverYieldAWrongLayer() async throws {

@@ -7,7 +7,9 @@ import ZstdRebuild
 /// The properties that hold for any bytes in a layer or in a delta. `Fuzz/Sources/FuzzDelta` links to this file.
 enum DeltaCheck {
     /// The first byte of an input selects what the rest is.
-    enum Kind: UInt8, CaseIterable { case delta, run, layer, zstdRun }
+    enum Kind: UInt8, CaseIterable {
+        case delta, run, layer, zstdRun, chunkedLayer, chunkRequest, chunkReplies
+    }
 
     struct Violation: Error {
         let description: String
@@ -84,6 +86,9 @@ enum DeltaCheck {
             var (reader, rebuilder) = (WireReader(bytes), ZstdRebuilder())
             guard let run = try? ZstdRun(from: &reader) else { return }
             reader.rest.withUnsafeBytes { _ = try? rebuilder.rebuild(run, content: $0) }
+        case .chunkedLayer: try await ChunkCheck.checkLayer(bytes)
+        case .chunkRequest: try await ChunkCheck.checkRequest(bytes)
+        case .chunkReplies: try await ChunkCheck.checkReplies(bytes)
         case .layer:
             // The layer is also a base, so that both ways of expanding it run.
             let bases = [base, bytes + [0]]
