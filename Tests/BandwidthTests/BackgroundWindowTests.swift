@@ -3,52 +3,14 @@ import Testing
 @testable import Bandwidth
 
 @Suite struct BackgroundWindowTests {
-    /// A fluid model of one bottleneck. Bytes beyond the bandwidth-delay product wait in its queue.
-    private struct Link {
-        /// Bytes per second.
-        var capacity: Double
-        var base: Double
-        /// The delay that other traffic causes.
-        var foreignDelay = 0.0
-        var now = 0.0
-        var shares: [Int]
-        var window: BackgroundWindow
-
-        init(bits: Double, base: Double, connections: Int = 4) {
-            capacity = bits / 8
-            self.base = base
-            shares = Array(repeating: 14480, count: connections)
-            window = BackgroundWindow(.receiving, base: base, now: 0)
-        }
-
-        /// Returns the share of the capacity that was used, and the highest delay.
-        @discardableResult
-        mutating func run(for seconds: Double) -> (use: Double, delay: Double) {
-            let (step, end) = (0.02, now + seconds)
-            var (bytes, delay) = (0.0, 0.0)
-            while now < end {
-                now += step
-                let inFlight = Double(shares.reduce(0, +))
-                let roundTrip = max(base + foreignDelay, inFlight / capacity)
-                let delivered = step * inFlight / roundTrip
-                bytes += delivered
-                delay = max(delay, roundTrip - base)
-                for connection in shares.indices {
-                    let sample = BackgroundWindow.Sample(
-                        connection: connection, bytes: Int(delivered) / shares.count, roundTrip: roundTrip,
-                        segmentSize: 1448)
-                    shares[connection] = window.update(sample, now: now)
-                }
-            }
-            return (bytes / capacity / seconds, delay)
-        }
-    }
+    private static let seeds: [UInt64] = [1, 7, 13, 18]
 
     @Test(arguments: [
         (2e6, 0.04, 4), (2e6, 0.04, 1), (2e6, 0.6, 4), (50e6, 0.6, 1), (1e9, 0.001, 4), (1e9, 0.1, 4),
     ])
     func fillsLinkWithShortQueueThatDoesNotCreep(bits: Double, base: Double, connections: Int) {
-        var link = Link(bits: bits, base: base, connections: connections)
+        var link = SimulatedPath(bits: bits, base: base, connections: connections)
+        link.buffer = 10
         link.run(for: 15)
         let result = link.run(for: 200)
         #expect(result.use > 0.9)
@@ -56,15 +18,17 @@ import Testing
     }
 
     @Test func keepsTwoSegmentsPerConnectionOnThinLink() {
-        var link = Link(bits: 128e3, base: 0.1)
-        link.run(for: 15)
+        var link = SimulatedPath(bits: 128e3, base: 0.1)
+        link.buffer = 4
+        link.run(for: 30)
         let result = link.run(for: 200)
         #expect(result.use > 0.99)
         #expect(result.delay < 0.8)
     }
 
     @Test func yieldsToOtherTrafficAndReturns() {
-        var link = Link(bits: 10e6, base: 0.04)
+        var link = SimulatedPath(bits: 10e6, base: 0.04)
+        link.buffer = 1
         link.run(for: 21)
         link.foreignDelay = 0.3
         link.run(for: 8)
@@ -74,14 +38,100 @@ import Testing
         #expect(link.run(for: 10).use > 0.9)
     }
 
-    @Test(arguments: [(0.04, 0.3), (0.3, 0.04)])
-    func followsRouteChange(from old: Double, to new: Double) {
-        var link = Link(bits: 10e6, base: old)
+    @Test(arguments: [(0.04, 0.3), (0.3, 0.04)], [false, true])
+    func followsRouteChange(base: (old: Double, new: Double), hasClock: Bool) {
+        var link = SimulatedPath(bits: 10e6, base: base.old, clock: hasClock ? .onRequest : .unavailable)
+        link.buffer = 1
         link.run(for: 25)
-        link.base = new
+        link.base = base.new
         link.run(for: 40)
         let result = link.run(for: 60)
         #expect(result.use > 0.9)
-        #expect(result.delay < 0.1)
+        #expect(result.delay < (hasClock ? 0.15 : 0.1))
+    }
+
+    @Test(arguments: seeds, [false, true])
+    func ignoresEarlierUpload(seed: UInt64, knowsBase: Bool) {
+        var link = SimulatedPath(bits: 8e6, base: 0.04, seed: seed)
+        link.opposite = .init()
+        link.start(after: 10, knowsBase: knowsBase)
+        #expect(link.run(for: 40).use > 0.8)
+    }
+
+    @Test(arguments: seeds)
+    func ignoresUploadThatStartsAndEnds(seed: UInt64) {
+        var link = SimulatedPath(bits: 8e6, base: 0.04, seed: seed)
+        link.run(for: 10)
+        link.opposite = .init()
+        #expect(link.run(for: 30).use > 0.8)
+        link.opposite = nil
+        link.run(for: 3)
+        let result = link.run(for: 20)
+        #expect(result.use > 0.9)
+        #expect(result.meanDelay < 0.1)
+    }
+
+    @Test(arguments: seeds)
+    func yieldsToDownloadBesideUpload(seed: UInt64) {
+        var link = SimulatedPath(bits: 8e6, base: 0.04, seed: seed)
+        link.opposite = .init()
+        link.start(after: 10)
+        link.run(for: 20)
+        link.competing = .init()
+        link.run(for: 20)
+        #expect(link.run(for: 30).competingUse > 0.7)
+    }
+
+    @Test(arguments: seeds)
+    func clockDoesNotChangeShareOfDownload(seed: UInt64) {
+        let shares = [SimulatedPath.RemoteClock.unavailable, .onRequest].map { clock in
+            var link = SimulatedPath(bits: 8e6, base: 0.04, clock: clock, seed: seed)
+            link.run(for: 10)
+            link.competing = .init()
+            return link.run(for: 90).competingUse
+        }
+        #expect(shares[0] > 0.7)
+        #expect(shares[1] > shares[0] - 0.05)
+    }
+
+    @Test(arguments: [-3600.0, 3600])
+    func survivesStepOfRemoteClock(by step: Double) {
+        var link = SimulatedPath(bits: 8e6, base: 0.04)
+        link.run(for: 30)
+        link.clockOffset += step
+        link.run(for: 90)
+        let result = link.run(for: 60)
+        #expect(result.use > 0.9)
+        #expect(result.meanDelay < 0.1)
+    }
+
+    @Test func shortTransferReadsNoClock() {
+        var link = SimulatedPath(bits: 10e6, base: 0.04)
+        link.buffer = 1
+        #expect(link.run(for: 2).readings == 0)
+    }
+
+    @Test(arguments: [(1e6, 0.04), (20e6, 0.001), (20e6, 0.3), (1e9, 0.02)], [false, true])
+    func senderFillsUplinkWhateverTheDownlinkCarries(path: (bits: Double, base: Double), hasDownload: Bool) {
+        var link = SimulatedPath(
+            .sending, bits: path.bits, base: path.base, connections: 1, clock: .continuous)
+        if hasDownload { link.opposite = .init() }
+        link.start(after: 10)
+        link.run(for: 10)
+        let result = link.run(for: 60)
+        #expect(result.use > 0.9)
+        #expect(result.meanDelay < 0.06)
+    }
+
+    @Test(arguments: seeds, [1e6, 4e6, 20e6])
+    func senderYieldsToUploadButKeepsMoving(seed: UInt64, bits: Double) {
+        var link = SimulatedPath(
+            .sending, bits: bits, base: 0.04, connections: 1, clock: .continuous, seed: seed)
+        link.run(for: 5)
+        link.competing = .init()
+        link.run(for: 5)
+        let result = link.run(for: 120)
+        #expect(result.competingUse > 0.75)
+        #expect(result.use > 0.05)
     }
 }

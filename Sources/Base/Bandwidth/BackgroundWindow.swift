@@ -3,9 +3,9 @@
 /// A receiver applies it to its receive window, as in RFC 9840, and a sender to its unacknowledged bytes. It is a
 /// pure value, and all times are in seconds.
 ///
-/// The *base* is the round trip with empty queues. A queue in the transfer's direction lengthens both the round trip
-/// and the one-way delay, so the smaller of the two excesses is the *delay*. The round trip comes from the kernel and
-/// is immune to a busy CPU, and the one-way delay is immune to a queue in the other direction.
+/// The *base* is the round trip with empty queues, and the *delay* is the excess over it. The kernel measures the
+/// round trip often, and a busy CPU does not distort it. While readings of the remote clock show a queue in the
+/// reverse direction, the delay is limited to the one-way delay, which does not include that queue.
 ///
 /// A window of `rate * (roundTrip - delay + target)` bytes makes the delay equal to the target on a saturated link.
 /// The window is therefore computed from the measured rate once per *round*, which lasts at least one round trip.
@@ -14,6 +14,8 @@ package struct BackgroundWindow: Sendable {
     package struct Policy: Sendable {
         /// The delay above which the window shrinks. It grows until the delay is one and a half times as long.
         var target: Double
+        /// The growth for each delivered byte until a queue appears.
+        var startingGrowth: Double
         /// How long a base must remain unreached before a longer one replaces it.
         var baseLifetime: Double
         /// The part of its best rate that the transfer keeps.
@@ -25,10 +27,12 @@ package struct BackgroundWindow: Sendable {
 
         /// For downloads that no client waits for.
         package static let receiving = Policy(
-            target: 0.04, baseLifetime: 0, minimumShare: 0, minimumSegments: 2, minimumRate: 1000)
+            target: 0.04, startingGrowth: 2, baseLifetime: 0, minimumShare: 0, minimumSegments: 2,
+            minimumRate: 1000)
         /// For replies to another zone, for which a client may be waiting.
         package static let sending = Policy(
-            target: 0.025, baseLifetime: 60, minimumShare: 0.125, minimumSegments: 4, minimumRate: 4000)
+            target: 0.025, startingGrowth: 1.25, baseLifetime: 30, minimumShare: 0.125, minimumSegments: 4,
+            minimumRate: 4000)
     }
 
     /// The measurements of one connection after it has made progress.
@@ -65,7 +69,6 @@ package struct BackgroundWindow: Sendable {
         /// The lowest values since it has taken effect.
         var roundTrip = Double.infinity
         var forward = Double.infinity
-        var reverseQueue = Double.infinity
     }
 
     private enum Phase {
@@ -83,10 +86,14 @@ package struct BackgroundWindow: Sendable {
     package static let maximum = 1 << 30
 
     private let policy: Policy
+    private let start: Double
     private var base: Double
     /// When the link was last seen without a queue.
     private var lastEmpty: Double
     private var oneWay: OneWayDelay?
+    private var readings = 0
+    /// Whether the window has yet to make up for a delay that has turned out to be in the reverse direction.
+    private var isRecovering = false
     private var lastSample: Double
     /// The latest known round trip, and that of the last round without its delay.
     private var roundTrip: Double
@@ -98,10 +105,13 @@ package struct BackgroundWindow: Sendable {
     private var rates: [Double] = []
     /// The highest rate that has lasted for several rounds. It decays with every drain interval.
     private var bestRate = 0.0
+    /// The bytes that have been delivered after the first two seconds.
+    private var steadyBytes = 0
     private var roundsWithoutQueue = 0
-    /// The consecutive rounds whose round trip was longer than this window would make it, and when the last run ended.
+    /// The consecutive rounds whose round trip was longer than this window would make it, and the time of the last.
     private var foreignRounds = 0
     private var lastForeignDelay = -Double.infinity
+    private var previousExcess = 0.0
     private var connections = 1
     private var lastDrain: Int
 
@@ -110,7 +120,7 @@ package struct BackgroundWindow: Sendable {
         self.policy = policy
         self.base = base
         (roundTrip, emptyRoundTrip) = (base, base)
-        (lastSample, lastEmpty) = (now, now)
+        (start, lastSample, lastEmpty) = (now, now, now)
         round = Round(start: now)
         lastDrain = Int(now / Self.drainInterval)
     }
@@ -119,27 +129,29 @@ package struct BackgroundWindow: Sendable {
     package func isExpired(now: Double) -> Bool { now - lastSample >= 30 }
 
     /// Returns the time between readings of the remote clock, for callers to whom each costs a request. Returns nil
-    /// while there is no sign of other traffic.
+    /// if they are not worth their traffic, as for a short transfer.
     package func readingInterval(now: Double) -> Double? {
-        guard now - lastForeignDelay < Self.drainInterval, now - lastSample < 2 else { return nil }
+        guard now - lastSample < 2 else { return nil }
+        guard hasReverseQueue || now - lastForeignDelay < 5 else { return steadyBytes > 512 << 10 ? 2 : nil }
         if case .draining = phase { return 0.2 }
-        return min(max(32768 / max(rates.max() ?? 0, 1), 0.2), 2)
+        return readings < 8 ? 0.2 : min(max(32768 / max(rates.max() ?? 0, 1), 0.2), 2)
     }
 
     /// Records a reading of the remote clock.
     package mutating func record(_ reading: OneWayDelay.Reading, now: Double) {
-        guard oneWay != nil else {
-            oneWay = OneWayDelay(reading, now: now)
-            // The first reading includes this transfer's own queue, unless it has only just begun.
-            if case .starting = phase { return }
-            return beginDrain()
+        let hadReverseQueue = hasReverseQueue
+        var oneWay = self.oneWay ?? OneWayDelay(reading, now: now)
+        oneWay.record(reading, now: now)
+        readings += 1
+        self.oneWay = oneWay
+        guard hasReverseQueue else { return }
+        base = min(base, oneWay.baseRoundTrip)
+        if case .draining(var drain) = phase, drain.rounds > 0 {
+            drain.readings += 1
+            drain.forward = min(drain.forward, reading.forward)
+            phase = .draining(drain)
         }
-        oneWay?.record(reading, now: now)
-        guard case .draining(var drain) = phase, drain.rounds > 0 else { return }
-        drain.readings += 1
-        drain.forward = min(drain.forward, reading.forward)
-        drain.reverseQueue = min(drain.reverseQueue, oneWay?.queues(now: now)?.reverse ?? 0)
-        phase = .draining(drain)
+        if !hadReverseQueue { isRecovering = true }
     }
 
     /// Records a sample and returns the window of its connection in bytes.
@@ -156,7 +168,7 @@ package struct BackgroundWindow: Sendable {
         connections = max(connections, round.connections.count)
         base = min(base, roundTrip)
         if case .starting = phase, delay(at: roundTrip, now: now) <= policy.target {
-            window += 2 * Double(sample.bytes)
+            window += policy.startingGrowth * Double(sample.bytes)
         }
         let minimum = max(policy.minimumSegments * Double(sample.segmentSize), policy.minimumRate * roundTrip)
         if sample.roundTrip != nil {
@@ -172,8 +184,13 @@ package struct BackgroundWindow: Sendable {
     }
 
     private func delay(at roundTrip: Double, now: Double) -> Double {
-        min(roundTrip - base, oneWay?.queues(now: now)?.forward ?? .infinity)
+        let excess = roundTrip - base
+        guard hasReverseQueue, let oneWay, oneWay.isCurrent(now: now) else { return excess }
+        // The queue of a TCP transfer is several times as long as its variable part.
+        return min(excess, max(oneWay.forwardQueue, excess - 8 * oneWay.reverseQueue))
     }
+
+    private var hasReverseQueue: Bool { oneWay?.reverseQueue ?? 0 > policy.target / 2 }
 
     private mutating func endRound(minimum: Double, now: Double) {
         let rate = Double(round.bytes) / (now - round.start)
@@ -185,6 +202,7 @@ package struct BackgroundWindow: Sendable {
         } else {
             rates = rates.suffix(2) + [rate]
             if rates.count == 3 { bestRate = max(bestRate, rates.min() ?? 0) }
+            if now - start > 2 { steadyBytes += round.bytes }
             resize(rate: rates.max() ?? rate, now: now)
             noteForeignDelay(rate: rates.max() ?? rate, now: now)
             drainIfDue(now: now)
@@ -198,12 +216,16 @@ package struct BackgroundWindow: Sendable {
         let fitting = rate * (emptyRoundTrip + target)
         roundsWithoutQueue = delay < target / 3 ? roundsWithoutQueue + 1 : 0
         if roundsWithoutQueue > 0 { lastEmpty = now }
+        if oneWay?.forwardQueue ?? 0 > target { isRecovering = false }
         guard delay <= target else {
             // The first round includes the wait for the response.
             guard rates.count > 1 else { return }
             window = max(min(window, fitting), policy.minimumShare * bestRate * round.roundTrip)
             phase = .steady
             return
+        }
+        if isRecovering, roundsWithoutQueue > 0 {
+            window = max(window, min(2 * window, 4 * fitting), bestRate * emptyRoundTrip)
         }
         // Only a link that stays free of a queue gets fast growth, and room to recover from losses.
         if roundsWithoutQueue > 4 { window = max(window, min(1.25 * window, 4 * fitting)) }
@@ -214,9 +236,10 @@ package struct BackgroundWindow: Sendable {
     private mutating func noteForeignDelay(rate: Double, now: Double) {
         let excess = round.roundTrip - base
         let isForeign = excess > 2 * policy.target || excess > policy.target && rate < 0.8 * bestRate
-        // On a thin link, the smallest window alone causes such a delay.
-        foreignRounds = isForeign && max(rate, bestRate) > 32768 ? foreignRounds + 1 : 0
-        if foreignRounds >= 2 { lastForeignDelay = now }
+        // The queue that the start has left behind shrinks.
+        foreignRounds = isForeign && excess > 0.9 * previousExcess ? foreignRounds + 1 : 0
+        previousExcess = excess
+        if foreignRounds >= 3 { lastForeignDelay = now }
     }
 
     private mutating func beginDrain() {
@@ -228,13 +251,14 @@ package struct BackgroundWindow: Sendable {
         drain.rounds += 1
         drain.roundTrip = min(drain.roundTrip, round.roundTrip)
         phase = .draining(drain)
-        let hasClock = oneWay?.queues(now: now) != nil
+        let hasClock = hasReverseQueue && oneWay?.isCurrent(now: now) == true
         guard drain.rounds >= 3, drain.readings >= 2 || !hasClock else { return }
         phase = .steady
         if drain.roundTrip - base < policy.target / 2 { lastEmpty = now }
-        if now - lastEmpty >= policy.baseLifetime {
-            base = max(base, drain.roundTrip - (hasClock ? drain.reverseQueue : 0))
+        // With few readings, it would take long to find the low point of another transfer's queue again.
+        if now - lastEmpty >= (hasClock ? max(policy.baseLifetime, 15) : policy.baseLifetime) {
             if hasClock { oneWay?.rebase(forward: drain.forward) }
+            base = min(drain.roundTrip, hasClock ? oneWay?.baseRoundTrip ?? 0 : .infinity)
         }
         var decrease = drain.previousBase - base
         if hasClock, let before = drain.previousForward { decrease = before - drain.forward }
@@ -250,7 +274,7 @@ package struct BackgroundWindow: Sendable {
         let interval = Int(now / Self.drainInterval)
         guard interval != lastDrain else { return }
         lastDrain = interval
-        bestRate *= 0.8
+        bestRate *= 0.9
         if roundsWithoutQueue == 0, case .steady = phase { beginDrain() }
     }
 }

@@ -16,26 +16,33 @@ package struct OneWayDelay: Sendable {
 
     /// The lowest times, which stand for empty queues.
     private(set) var base: Reading
-    private var recent: [(reading: Reading, time: Double)]
+    /// The lower of the last two readings, because a lost packet or a busy CPU delays a single one.
+    private var current: Reading
+    private var last: (reading: Reading, time: Double)
+    /// A recent peak of the reverse time.
+    private var peak: (reverse: Double, time: Double)?
 
-    init(_ reading: Reading, now: Double) {
-        base = reading
-        recent = [(reading, now)]
-    }
+    init(_ reading: Reading, now: Double) { (base, current, last) = (reading, reading, (reading, now)) }
+
+    /// The round trip with empty queues. The offset between the clocks cancels out.
+    var baseRoundTrip: Double { max(0, base.forward + base.reverse) }
+
+    /// The longest recent queue in the reverse direction. It is only the variable part of a queue that has never
+    /// been seen empty.
+    var reverseQueue: Double { peak.map { $0.reverse - base.reverse } ?? 0 }
 
     mutating func record(_ reading: Reading, now: Double) {
         base = base.lowest(with: reading)
-        recent = recent.suffix(1) + [(reading, now)]
+        current = isCurrent(now: now) ? reading.lowest(with: last.reading) : reading
+        last = (reading, now)
+        if let peak, peak.reverse > current.reverse, now - peak.time < 20 { return }
+        peak = (current.reverse, now)
     }
 
-    /// Returns the time spent in each direction's queue, or nil if the readings are too old. The lower of two
-    /// readings counts, because a lost packet or a busy CPU delays a single one.
-    func queues(now: Double) -> Reading? {
-        guard let first = recent.first, let last = recent.last, now - last.time < 5 else { return nil }
-        let current = now - first.time < 10 ? first.reading.lowest(with: last.reading) : last.reading
-        return Reading(
-            forward: max(0, current.forward - base.forward), reverse: max(0, current.reverse - base.reverse))
-    }
+    func isCurrent(now: Double) -> Bool { now - last.time < 5 }
+
+    /// The time in the queue of the transfer's direction.
+    var forwardQueue: Double { max(0, current.forward - base.forward) }
 
     /// Takes `forward` as the time with an empty queue, although it may exceed earlier ones.
     mutating func rebase(forward: Double) { base.forward = forward }

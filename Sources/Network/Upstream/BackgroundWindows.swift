@@ -2,8 +2,8 @@ import Bandwidth
 import NIOCore
 import Synchronization
 
-/// The receive windows of background transfers, one for each server. While a window sees other traffic, this class
-/// reads the server's clock, which tells the window in which direction that traffic flows.
+/// The receive windows of background transfers, one for each server. During long transfers, this class
+/// reads the server's clock, which tells the window in which direction other traffic flows.
 final class BackgroundWindows: Sendable {
     enum ClockReply: Sendable {
         /// The server's clock in seconds.
@@ -71,18 +71,23 @@ final class BackgroundWindows: Sendable {
             let reply = await read(origin)
             let received = now
             if case .unsupported = reply { return }
-            let interval: Double? = state.withLock { state in
-                if case .time(let time) = reply {
-                    state.entries[server]?.window.record(
-                        .init(forward: received - time, reverse: time - sent), now: received)
-                }
-                let interval = state.entries[server]?.window.readingInterval(now: received)
-                if interval == nil { state.entries[server]?.reader = nil }
-                return interval
+            if case .time(let time) = reply {
+                let reading = OneWayDelay.Reading(forward: received - time, reverse: time - sent)
+                state.withLock { $0.entries[server]?.window.record(reading, now: received) }
+            } else {
+                try? await Task.sleep(for: .seconds(5))
             }
-            guard var interval else { return }
-            if case .failed = reply { interval = 5 }
-            try? await Task.sleep(for: .seconds(max(0, sent + interval - received)))
+            // The interval shrinks as soon as other traffic appears.
+            while !Task.isCancelled {
+                let interval: Double? = state.withLock { state in
+                    let interval = state.entries[server]?.window.readingInterval(now: now)
+                    if interval == nil { state.entries[server]?.reader = nil }
+                    return interval
+                }
+                guard let interval else { return }
+                guard now < sent + interval else { break }
+                try? await Task.sleep(for: .seconds(min(0.2, max(0, sent + interval - now))))
+            }
         }
     }
 }
