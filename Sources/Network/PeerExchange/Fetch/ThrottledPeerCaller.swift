@@ -25,6 +25,10 @@ package struct ThrottledPeerCaller: PeerCaller {
     package func call(
         _ request: PeerRequest, of peer: NodeID, within timeout: CallTimeout
     ) async throws(PeerFailure) -> PeerReply {
+        // A claim is held for seconds, and must not count as a download to which others yield.
+        if case .service(.leases, _) = request {
+            return try await caller.call(request, of: peer, within: timeout)
+        }
         guard !isNeighbour(peer) else { return try await call(request, of: peer, within: timeout, over: nil) }
         if case .bytes(let contentRequest, let transfer, let range) = request {
             var piece =

@@ -7,8 +7,8 @@ internal import Synchronization
 /// (Sources/Cache/sources.md).
 final class ClusterLeases: Sendable {
     private struct State {
-        /// The members of earlier releases.
-        var unsupported = ExpiringCache<NodeID, Void>(limit: 4096)
+        /// The members that cannot be the owner until they restart: those of earlier releases, and metered ones.
+        var refusals = ExpiringCache<NodeID, (incarnation: Incarnation, isOld: Bool)>(limit: 4096)
         /// The owner of each recent claim. A body stays with it, because two queues could order zones differently.
         var owners = ExpiringCache<InventoryID, NodeID>(limit: 4096)
         /// The owner that let the last claim time out. No pull waits for it until it has answered.
@@ -18,6 +18,13 @@ final class ClusterLeases: Sendable {
         var unsizedUntil = ContinuousClock.now
         var distances = ExpiringCache<SourceID, OneShot<UpstreamDistance>>(limit: 64)
         var paths = ExpiringCache<Path, OneShot<Bool>>(limit: 1024)
+
+        /// Returns nil unless the member has refused to be the owner.
+        func isOld(_ member: MemberView) -> Bool? {
+            refusals.value(for: member.node, now: .now).flatMap {
+                $0.incarnation == member.incarnation ? $0.isOld : nil
+            }
+        }
     }
 
     private struct Path: Hashable {
@@ -25,17 +32,21 @@ final class ClusterLeases: Sendable {
         let hops: Int
     }
 
-    /// How long a measured path is assumed not to change, and a member not to be upgraded.
+    /// How long a measured path is assumed not to change.
     private static let memory = Duration.seconds(600)
+    /// The members that are asked to be the owner. Each refusal costs a session.
+    private static let candidateLimit = 8
     /// Most module zips are small. A node waits for four of those in a row, and then for one in each such interval.
     private static let unsizedInterval = Duration.seconds(2)
 
-    let owner = QueueOwner()
+    let owner: QueueOwner
     let gossip: GossipService
     private let caller: any PeerCaller
     private let state = Mutex(State())
 
-    init(gossip: GossipService, caller: any PeerCaller) { (self.gossip, self.caller) = (gossip, caller) }
+    init(gossip: GossipService, caller: any PeerCaller, meter: SourceMeter) {
+        (self.gossip, self.caller, owner) = (gossip, caller, QueueOwner(meter: meter))
+    }
 
     /// Claims a place in the queue of a body. Returns nil if that is not worth its cost.
     /// - Parameter hasHolders: whether members of other zones are known to have the body.
@@ -48,7 +59,9 @@ final class ClusterLeases: Sendable {
         guard !own.isParent, !gossip.roles.contains(.rollout) else { return nil }
         let isContested = state.withLock { $0.lastContest.map { .now - $0 < .seconds(10) } ?? false }
         guard isContested || !hasHolders, let owner = owner(of: id) else { return nil }
-        let zones = await gossip.standings(of: reachable.map(\.node)).filter { !$0.isNeighbor }
+        let members = reachable
+        let newer = state.withLock { state in members.filter { state.isOld($0) != true }.map(\.node) }
+        let zones = await gossip.standings(of: newer).filter { !$0.isNeighbor }
         guard !zones.isEmpty, missing != nil || spendUnsized() else { return nil }
         let standing = zones.first { $0.node == owner }
         var timing = ClaimTiming(
@@ -62,12 +75,8 @@ final class ClusterLeases: Sendable {
 
     // MARK: the owner
 
-    /// The other members that may take part.
     private var reachable: [MemberView] {
-        let members = gossip.members.filter { $0.state == .alive && $0.node != gossip.credentials.id }
-        return state.withLock { state in
-            members.filter { state.unsupported.value(for: $0.node, now: .now) == nil }
-        }
+        gossip.members.filter { $0.state == .alive && $0.node != gossip.credentials.id }
     }
 
     /// All bodies have the same owner, so a node needs only one session for its claims.
@@ -75,12 +84,14 @@ final class ClusterLeases: Sendable {
         let (own, members) = (gossip.credentials, reachable)
         guard members.contains(where: { $0.zone != own.zone }) else { return nil }
         let nodes = members.map(\.node) + [own.id]
+        var refusing = state.withLock { state in members.filter { state.isOld($0) != nil }.map(\.node) }
+        if !owner.isWilling { refusing.append(own.id) }
         if let earlier = state.withLock({ $0.owners.value(for: id, now: .now) }) {
-            return nodes.contains(earlier) ? earlier : nil
+            return nodes.contains(earlier) && !refusing.contains(earlier) ? earlier : nil
         }
         let tags = nodes.map(own.secret.tag)
-        return Rendezvous.owners(of: InventoryID(rawValue: 0), among: tags, count: 1).first
-            .flatMap(tags.firstIndex).map { nodes[$0] }
+        return Rendezvous.owners(of: InventoryID(rawValue: 0), among: tags, count: Self.candidateLimit)
+            .compactMap(tags.firstIndex).map { nodes[$0] }.first { !refusing.contains($0) }
     }
 
     /// Sends a claim to the owner. Returns nil if there is none, or if it fails or has dropped the claim.
@@ -95,7 +106,9 @@ final class ClusterLeases: Sendable {
                 : try? await caller.call(
                     .service(.leases, claim.encoded), of: node,
                     within: CallTimeout(silence: timeout, inAll: timeout))
-            guard reply == .unsupported else {
+            let isDenied = if case .denied? = reply { true } else { false }
+            guard isDenied || reply == .unsupported, let member = reachable.first(where: { $0.node == node })
+            else {
                 guard case .ok(let bytes)? = reply, let answer = try? ZoneAnswer(parsing: bytes) else {
                     return nil
                 }
@@ -106,7 +119,7 @@ final class ClusterLeases: Sendable {
                 return answer
             }
             state.withLock { state in
-                state.unsupported.set((), for: node, until: .now + Self.memory)
+                state.refusals.set((member.incarnation, !isDenied), for: node, until: .now + .seconds(3600))
                 state.owners.remove(claim.id)
             }
         }

@@ -14,10 +14,18 @@ final class QueueOwner: Sendable {
     private let start = ContinuousClock.now
     private let bodies = Mutex(ExpiringCache<InventoryID, Body>(limit: 4096))
 
+    private let meter: SourceMeter
+
+    init(meter: SourceMeter) { self.meter = meter }
+
+    /// A metered link should not pay for the claims of other zones.
+    var isWilling: Bool { !meter.isLinkMetered }
+
     private var now: GossipTime { GossipTime() + (ContinuousClock.now - start) }
 
     /// Replies as soon as the zone has a place or a rival. A renewal is held until there is news.
     func answer(_ request: [UInt8], from peer: PeerIdentity) async -> PeerReply {
+        guard isWilling else { return .denied("the node's link is metered") }
         guard let claim = try? ZoneClaim(parsing: request) else { return .failed("the claim is invalid") }
         let body = bodies.withLock { bodies in
             let body = bodies.value(for: claim.id, now: .now) ?? Body()
