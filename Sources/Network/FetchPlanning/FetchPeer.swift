@@ -12,6 +12,9 @@ struct FetchPeer: Sendable {
         var unrepeated: Range<Int64>
     }
 
+    /// The bytes that a peer has delivered, and the time of the last.
+    typealias Progress = (bytes: Int64, at: GossipTime)
+
     /// The size of the first requests to a peer, which a link of 1 Mbit/s delivers in an eighth of a second.
     static let smallPart: Int64 = 16 << 10
     /// Fewer bytes than this may be the burst that a traffic shaper allows.
@@ -43,6 +46,7 @@ struct FetchPeer: Sendable {
     private var allowance: Int64?
     /// The shortest time that a request has taken, in seconds.
     private var quickest: Double?
+    private var firstAsked = GossipTime()
     private var lastArrival = GossipTime()
     /// The time since which the peer is not used because it is slow, and the pause until it is tried again.
     private var rest: (since: GossipTime?, length: Duration) = (nil, .seconds(5))
@@ -60,6 +64,10 @@ struct FetchPeer: Sendable {
     }
 
     var isRemote: Bool { estimate.kind != .neighbor }
+
+    /// Whether this transfer has seen the rate settle.
+    var hasSteadyRate: Bool { isSettled && delivered > 0 }
+    var progress: Progress { (delivered, lastArrival) }
 
     func isUsable(now: GossipTime) -> Bool { !isDropped && notBefore <= now }
 
@@ -103,20 +111,17 @@ struct FetchPeer: Sendable {
     /// Returns the limit on outstanding bytes, and the size of one request.
     /// - Parameters:
     ///   - share: the seconds of work that the peer may take, so that all peers finish together.
-    ///   - yields: whether the peer must leave a link that it shares with a nearer one to that one. Its window
-    ///     then barely covers its round trip, and shrinks if the nearer peer fills a queue on its path.
+    ///   - isFarther: whether a peer in another zone is nearer, so that this one may turn out to be needless.
     ///   - isAlone: whether the transfer has no other peer.
-    func window(share: Double, yields: Bool, isAlone: Bool) -> (size: Int64, part: Int64) {
-        var size = allowance ?? firstAllowance(yields: yields, isAlone: isAlone)
+    func window(share: Double, isFarther: Bool, isAlone: Bool) -> (size: Int64, part: Int64) {
+        var size = allowance ?? firstAllowance(isAlone: isAlone)
         var parts: Int64 = isRemote ? 8 : isProven ? 2 : 4
         if let rate = estimate.rate {
-            // Requests may be slower than pings, and the known round trip may be out of date.
-            let trip = yields ? min(quickest ?? roundTrip, roundTrip * 1.25 + 0.005) : quickest ?? roundTrip
-            let queue = yields ? 0.025 : max(0.025, min(share, isRemote ? 0.5 : 0.25))
-            var least = yields ? Self.smallPart / 2 : Self.smallPart * (isRemote && isAlone ? 4 : 2)
+            let queue = max(0.025, min(share, isFarther ? 0.08 : isRemote && isAlone ? 0.5 : 0.25))
+            var least = Self.smallPart * (isRemote && isAlone ? 4 : 2)
             if !isRemote, isProven, rate >= Self.wireRate { least = 2 * FetchPlan.pieceLength }
-            let gain = yields && isSettled ? 1.5 : 2
-            size = min(size, max(least, Int64(min(rate * (trip * gain + queue), 1e12))))
+            // Requests may be slower than pings, and the known round trip may be out of date.
+            size = min(size, max(least, Int64(min(rate * (2 * (quickest ?? roundTrip) + queue), 1e12))))
         }
         size = min(size, 8 * FetchPlan.pieceLength)
         if isRemote, size >= 4 * FetchPlan.pieceLength { parts = 4 }
@@ -125,9 +130,9 @@ struct FetchPeer: Sendable {
     }
 
     /// The link may have changed since it was measured, and a request cannot be taken back.
-    private func firstAllowance(yields: Bool, isAlone: Bool) -> Int64 {
+    private func firstAllowance(isAlone: Bool) -> Int64 {
         let least = Self.smallPart * (isRemote && isAlone ? 4 : 2)
-        guard let rate = estimate.rate, !yields else { return least }
+        guard let rate = estimate.rate else { return least }
         if !isRemote, rate >= Self.wireRate { return 2 * FetchPlan.pieceLength }
         let bytes = max(least, Int64(min(rate * (isAlone ? 2 * roundTrip + 0.1 : roundTrip + 0.02), 1e12)))
         return isRemote && !isAlone ? min(bytes, Self.proof) : bytes
@@ -136,7 +141,7 @@ struct FetchPeer: Sendable {
     // MARK: events
 
     mutating func ask(_ request: FetchPlan.Request, window: Int64, now: GossipTime) {
-        if allowance == nil { (allowance, isSettled) = (window, false) }
+        if allowance == nil { (allowance, isSettled, firstAsked) = (window, false, now) }
         pending.append(Pending(request: request, asked: now, delivered: delivered, unrepeated: request.range))
         outstanding += Int64(request.range.count)
     }
@@ -159,9 +164,12 @@ struct FetchPeer: Sendable {
         allowance = allowance.map { $0 + count * (isAlone ? 2 : 1) }
         let sample = Double(delivered - answered.delivered) / took
         var rate = estimate.rate ?? sample
-        // A low rate without a queue only shows that little was requested.
-        if sample > rate || took > promptTime && delivered - answered.delivered >= Self.smallPart / 2 {
-            rate = sample > rate * 2 || sample < rate / 2 ? sample : (rate + sample) / 2
+        // A low rate shows the link only if the request has waited in a queue, and not for TCP's slow start.
+        let isLimited =
+            took > promptTime && (now - firstAsked).inSeconds > 6 * roundTrip
+            && delivered - answered.delivered >= Self.smallPart / 2
+        if sample > rate || isLimited {
+            rate = sample > rate * 1.25 || sample < rate / 2 ? sample : (rate + sample) / 2
         }
         estimate.rate = rate
         if let level, rate < level.rate * 1.25, rate > level.rate / 2 {
@@ -201,5 +209,5 @@ struct FetchPeer: Sendable {
 }
 
 extension Duration {
-    fileprivate var inSeconds: Double { Double(nanoseconds) / 1e9 }
+    var inSeconds: Double { Double(nanoseconds) / 1e9 }
 }

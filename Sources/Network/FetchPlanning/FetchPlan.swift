@@ -53,6 +53,7 @@ package struct FetchPlan: Sendable {
     /// The number of pieces whose digests are known.
     private(set) var listed = 0
     var requestCount = 0
+    var bottleneck = BottleneckTest()
 
     package init(size: Int64, limits: Limits = Limits(), ranking: SourceRanking = SourceRanking()) {
         (self.limits, self.ranking) = (limits, ranking)
@@ -165,8 +166,21 @@ package struct FetchPlan: Sendable {
     /// may be late.
     /// - Parameter reader: the lowest offset at which a reader is waiting.
     package mutating func requests(reader: Int64, now: GossipTime, rng: inout GossipRandom) -> [Request] {
-        var round = FetchRound(self, reader: reader, now: now)
+        let nearest = nearestRemote(now: now)
+        bottleneck.advance(peers, nearest: nearest, missing: ledger.missingBytes, now: now)
+        let round = FetchRound(self, nearest: nearest, reader: reader, now: now)
         return round.run(&self, rng: &rng)
+    }
+
+    /// Returns the position of the nearest peer in another zone that has the whole body.
+    private func nearestRemote(now: GossipTime) -> Int? {
+        var nearest: (peer: Int, trip: Double)?
+        for peer in peers.indices where peers[peer].isRemote && peers[peer].isWhole && peers[peer].isUsable(now: now) {
+            // Round trips that differ by little are noise, and the earlier peer counts as nearer.
+            let trip = peers[peer].roundTrip
+            if nearest.map({ trip * 1.2 + 0.001 < $0.trip }) ?? true { nearest = (peer, trip) }
+        }
+        return nearest?.peer
     }
 
     @discardableResult

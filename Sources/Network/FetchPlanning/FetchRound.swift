@@ -26,13 +26,15 @@ struct FetchRound {
     /// The piece that the reader needs next.
     private let urgent: Int?
     private let rates: [Double]
+    /// The nearest peer in another zone.
+    private let nearest: Int?
     /// The peer that is known to deliver soonest.
     private var leader: Int?
     /// Whether each peer is asked only for pieces that the leader lacks.
     private var isSuperseded: [Bool] = []
 
-    init(_ plan: FetchPlan, reader: Int64, now: GossipTime) {
-        self.now = now
+    init(_ plan: FetchPlan, nearest: Int?, reader: Int64, now: GossipTime) {
+        (self.nearest, self.now) = (nearest, now)
         let reader = max(0, min(reader, plan.size - 1))
         let first = Int(reader / FetchPlan.pieceLength)
         ahead =
@@ -44,7 +46,7 @@ struct FetchRound {
         isSuperseded = plan.peers.indices.map { supersedes($0, plan) }
     }
 
-    mutating func run(_ plan: inout FetchPlan, rng: inout GossipRandom) -> [FetchPlan.Request] {
+    func run(_ plan: inout FetchPlan, rng: inout GossipRandom) -> [FetchPlan.Request] {
         for peer in plan.peers.indices {
             plan.peers[peer].noteUse(isSuperseded: isSuperseded[peer], now: now)
         }
@@ -87,6 +89,7 @@ struct FetchRound {
                 near = peer
             }
         }
+        far = plan.bottleneck.preferred ?? far
         guard let near, let far else { return near ?? far }
         return outpaces(far, near, plan) ? far : near
     }
@@ -100,34 +103,30 @@ struct FetchRound {
     private func supersedes(_ peer: Int, _ plan: FetchPlan) -> Bool {
         guard let leader, leader != peer else { return false }
         if plan.peers[peer].isRemote, !plan.peers[leader].isRemote { return !outpaces(peer, leader, plan) }
-        if plan.peers[peer].isSettled, rates[peer] * Self.slowFactor <= rates[leader] { return true }
-        // A peer needs a few round trips to get going.
+        if plan.peers[peer].isRemote, plan.bottleneck.preferred == leader { return true }
+        let isSlow = rates[peer] * Self.slowFactor <= rates[leader]
+        if isSlow, plan.peers[peer].isSettled { return true }
+        // A peer needs a few round trips to get going, and more to show that it is fast.
+        let trips: Double = isSlow || plan.peers[peer].estimate.rate == nil ? 8 : plan.peers[peer].delivered == 0 ? 3 : 0
         let rest = Double(plan.ledger.missingBytes) / rates[leader]
-        return plan.peers[peer].delivered == 0 && rest < 3 * plan.peers[peer].roundTrip + 0.01
+        return trips > 0 && rest < trips * plan.peers[peer].roundTrip + 0.01
     }
 
     private func candidates(_ plan: FetchPlan) -> [Candidate] {
         var (total, sharers) = (0.0, 0)
-        var nearest: Int?
         for peer in plan.peers.indices where plan.peers[peer].isUsable(now: now) && !isSuperseded[peer] {
             guard plan.peers[peer].isWhole || !plan.peers[peer].pending.isEmpty else { continue }
             sharers += 1
             if plan.peers[peer].isProven { total += rates[peer] }
-            // Round trips that differ by little are noise, and the earlier peer counts as nearer.
-            if plan.peers[peer].isRemote,
-                nearest.map({ plan.peers[peer].roundTrip * 1.2 + 0.001 < plan.peers[$0].roundTrip }) ?? true
-            {
-                nearest = peer
-            }
         }
         // Half of the remaining time leaves room to correct a wrong rate.
         let share = sharers > 1 && total > 0 ? Double(plan.ledger.missingBytes) / total / 2 : .infinity
         return plan.peers.indices.compactMap { peer in
             guard plan.peers[peer].isUsable(now: now) else { return nil }
             let isRemote = plan.peers[peer].isRemote
-            let yields = isRemote && nearest.map { $0 != peer && rates[$0] * 3 >= rates[peer] } ?? false
+            let isFarther = isRemote && nearest.map { $0 != peer && rates[$0] * 3 >= rates[peer] } ?? false
             let (window, part) = plan.peers[peer].window(
-                share: share, yields: yields, isAlone: plan.peers.count == 1)
+                share: share, isFarther: isFarther, isAlone: plan.peers.count == 1)
             let candidate = Candidate(
                 peer: peer, window: window, part: isRemote ? min(part, max(1, plan.limits.remotePart)) : part)
             return hasRoom(candidate, plan) ? candidate : nil
@@ -285,6 +284,7 @@ struct FetchRound {
         let (silence, isOverdue) = (
             plan.peers[owner].silence(now: now), plan.peers[owner].isOverdue(now: now)
         )
+        if isSuperseded[peer], !isOverdue { return false }
         // An overdue response is expected to take as long again.
         let theirs = max(Double(queued) / rates[owner] - silence, isOverdue ? silence : 0)
         let count = isOverdue ? min(count, candidate.part) : count

@@ -67,6 +67,8 @@ package final class SourceMeter: Sendable {
         var responseTime: Duration?
         /// The zone of a member that is not a neighbor.
         var remoteZone: Zone?
+        /// When a member was last ranked or has last replied.
+        var lastUse = GossipTime()
         var lastTrial: GossipTime?
     }
 
@@ -78,6 +80,9 @@ package final class SourceMeter: Sendable {
     private let bandwidth: BandwidthLimiter?
     private let isMetered = Atomic(false)
     private let links = Mutex<[SourceID: Link]>([:])
+    /// The fastest measured member of each other zone. Changed only while `links` is locked.
+    private let fastest = Mutex<[Zone: SourceID]>([:])
+    private let lastPruning = Mutex(GossipTime())
     private let choices = Mutex(ExpiringCache<ContentRequest.Subject, Choice>(limit: 2048))
 
     package init(bandwidth: BandwidthLimiter? = nil) { self.bandwidth = bandwidth }
@@ -106,8 +111,29 @@ package final class SourceMeter: Sendable {
         _ count: Int, _ evidence: RateEstimate.Evidence, from node: NodeID, asked: GossipTime
     ) {
         guard count >= RateEstimate.smallestReply else { return }
-        update(.member(node)) { link, now in
+        let (id, now) = (SourceID.member(node), now)
+        links.withLock { links in
+            var link = links[id] ?? Link()
             link.rate.replied(count, evidence, asked: asked, roundTrip: link.responseTime ?? .zero, now: now)
+            link.lastUse = now
+            links[id] = link
+            guard let zone = link.remoteZone, let rate = link.rate.measurement(now: now)?.rate else { return }
+            let best = fastest.withLock { $0[zone] }.flatMap { links[$0]?.rate.measurement(now: now)?.rate }
+            if rate > best ?? 0 { fastest.withLock { $0[zone] = id } }
+        }
+    }
+
+    /// Forgets the members that have not been used for as long as a measurement lasts.
+    private func prune(now: GossipTime) {
+        let isDue = lastPruning.withLock { last in
+            guard now - last >= RateEstimate.lifetime else { return false }
+            last = now
+            return true
+        }
+        guard isDue else { return }
+        links.withLock { links in
+            links = links.filter { $0.key.node == nil || now - $0.value.lastUse < RateEstimate.lifetime }
+            fastest.withLock { $0 = $0.filter { links[$0.value] != nil } }
         }
     }
 
@@ -143,13 +169,15 @@ package final class SourceMeter: Sendable {
     /// members share a link.
     package func estimate(of member: PeerStanding) -> SourceEstimate {
         let (id, now) = (SourceID.member(member.node), now)
+        prune(now: now)
         let rate: Double? = links.withLock { links in
-            links[id, default: Link()].responseTime = member.roundTrip
-            links[id]?.remoteZone = member.isNeighbor ? nil : member.zone
-            if let own = links[id]?.rate.measurement(now: now) { return own.rate }
-            guard !member.isNeighbor else { return nil }
-            return links.values.lazy.filter { $0.remoteZone == member.zone }
-                .compactMap { $0.rate.measurement(now: now)?.rate }.max()
+            var link = links[id] ?? Link()
+            (link.responseTime, link.lastUse) = (member.roundTrip, now)
+            link.remoteZone = member.isNeighbor ? nil : member.zone
+            links[id] = link
+            if let own = link.rate.measurement(now: now) { return own.rate }
+            return link.remoteZone.flatMap { zone in fastest.withLock { $0[zone] } }
+                .flatMap { links[$0]?.rate.measurement(now: now)?.rate }
         }
         return SourceEstimate(
             id, member.isNeighbor ? .neighbor : .otherZone, roundTrip: member.roundTrip, rate: rate,
