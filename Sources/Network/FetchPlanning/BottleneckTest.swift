@@ -16,7 +16,9 @@ struct BottleneckTest: Sendable {
         func rate(of peer: Int, in peers: [FetchPeer]) -> Double? {
             guard peer < progress.count, progress[peer].bytes > 0 else { return nil }
             let (before, after) = (progress[peer], peers[peer].progress)
-            guard after.bytes - before.bytes >= 2 * FetchPeer.smallPart, after.at > before.at else { return nil }
+            guard after.bytes - before.bytes >= 2 * FetchPeer.smallPart, after.at > before.at else {
+                return nil
+            }
             return Double(after.bytes - before.bytes) / (after.at - before.at).inSeconds
         }
     }
@@ -56,12 +58,16 @@ struct BottleneckTest: Sendable {
     mutating func advance(_ peers: [FetchPeer], nearest: Int?, missing: Int64, now: GossipTime) {
         if nearest != self.nearest { (phase, self.nearest) = (.starting, nearest) }
         guard let nearest else { return }
-        let others = peers.indices.filter { $0 != nearest && peers[$0].isRemote && !peers[$0].pending.isEmpty }
+        let others = peers.indices.filter {
+            $0 != nearest && peers[$0].isRemote && !peers[$0].pending.isEmpty
+        }
         let trip = peers[nearest].roundTrip
         switch phase {
         case .starting:
             // Over a long round trip, the rate keeps growing for seconds.
-            let isReady = { (peer: Int) in peers[peer].roundTrip < 0.05 ? peers[peer].isProven : peers[peer].hasSteadyRate }
+            let isReady = { (peer: Int) in
+                peers[peer].roundTrip < 0.05 ? peers[peer].isProven : peers[peer].hasSteadyRate
+            }
             if isReady(nearest), others.contains(where: isReady) {
                 phase = .together(Mark(peers, now: now))
             }
@@ -69,7 +75,8 @@ struct BottleneckTest: Sendable {
             let farthest = others.map { peers[$0].roundTrip }.max() ?? 0
             let span = (now - mark.at).inSeconds
             guard span >= max(0.08, 2 * farthest), let own = mark.rate(of: nearest, in: peers) else { return }
-            let rates = Rates(nearest: own, others: others.reduce(0) { $0 + (mark.rate(of: $1, in: peers) ?? 0) })
+            let rates = Rates(
+                nearest: own, others: others.reduce(0) { $0 + (mark.rate(of: $1, in: peers) ?? 0) })
             // The pause costs time if the links are separate. Peers at one distance rarely lie behind each other.
             let least = max(0.1, 2 * trip) * (farthest > trip * 1.4 + 0.002 ? 5 : 30)
             let isWorthwhile = Double(missing) / (own + rates.others) > least
@@ -81,7 +88,8 @@ struct BottleneckTest: Sendable {
         case .draining(let rates):
             if others.isEmpty { phase = .alone(rates, Mark(peers, now: now)) }
         case .alone(let rates, let mark):
-            guard (now - mark.at).inSeconds >= max(0.08, 2 * trip), let own = mark.rate(of: nearest, in: peers)
+            guard (now - mark.at).inSeconds >= max(0.08, 2 * trip),
+                let own = mark.rate(of: nearest, in: peers)
             else { break }
             phase = own >= rates.nearest + rates.others / 2 ? .shared(rates, until: now + pause) : .separate
         case .shared(let rates, let until):

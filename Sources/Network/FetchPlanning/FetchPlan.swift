@@ -175,7 +175,8 @@ package struct FetchPlan: Sendable {
     /// Returns the position of the nearest peer in another zone that has the whole body.
     private func nearestRemote(now: GossipTime) -> Int? {
         var nearest: (peer: Int, trip: Double)?
-        for peer in peers.indices where peers[peer].isRemote && peers[peer].isWhole && peers[peer].isUsable(now: now) {
+        for peer in peers.indices
+        where peers[peer].isRemote && peers[peer].isWhole && peers[peer].isUsable(now: now) {
             // Round trips that differ by little are noise, and the earlier peer counts as nearer.
             let trip = peers[peer].roundTrip
             if nearest.map({ trip * 1.2 + 0.001 < $0.trip }) ?? true { nearest = (peer, trip) }

@@ -107,7 +107,8 @@ struct FetchRound {
         let isSlow = rates[peer] * Self.slowFactor <= rates[leader]
         if isSlow, plan.peers[peer].isSettled { return true }
         // A peer needs a few round trips to get going, and more to show that it is fast.
-        let trips: Double = isSlow || plan.peers[peer].estimate.rate == nil ? 8 : plan.peers[peer].delivered == 0 ? 3 : 0
+        let trips: Double =
+            isSlow || plan.peers[peer].estimate.rate == nil ? 8 : plan.peers[peer].delivered == 0 ? 3 : 0
         let rest = Double(plan.ledger.missingBytes) / rates[leader]
         return trips > 0 && rest < trips * plan.peers[peer].roundTrip + 0.01
     }

@@ -46,6 +46,8 @@ import Testing
         let cluster: ClusterID
         private let peers: Mutex<[NodeID: Peer]>
         private let pieces = Mutex(0)
+        let sent = Mutex(0)
+        let begunPieces: PartialPieceStore? = PartialPieceStore()
 
         init(_ body: [UInt8], _ cluster: ClusterID, _ list: [Peer]) {
             self.body = body
@@ -132,6 +134,7 @@ import Testing
             case .goneHalfway where number > 2: throw .unreachable("gone")
             default: break
             }
+            sent.withLock { $0 += bytes.count }
             return .ok(bytes)
         }
 
@@ -162,21 +165,38 @@ import Testing
         var bytes: [UInt8]?
         var failure: (any Error)?
         var blamed: Set<NodeID>
+        var sent = 0
+        var served = 0
+        /// The parts that the transfer has left for the next.
+        var kept: PartialPiece?
+        /// The first bytes as other members could copy them when a request last failed.
+        var shown: [UInt8]?
     }
 
     /// Fetches the body from peers with these faults, nearest first.
-    private func fetch(_ faults: [Fault?]) async throws -> (Outcome, [NodeID]) {
+    /// - Parameters:
+    ///   - stored: the number of bytes that the ingest has at the start.
+    ///   - kept: a part of the first piece that an earlier transfer has left.
+    private func fetch(_ faults: [Fault?], stored: Int = 0, kept: PartialPiece? = nil) async throws -> (
+        Outcome, [NodeID]
+    ) {
         let credentials = try TestRoot().credentials()
         let list = try faults.map { Peers.Peer(key: try NodeKey.generate(), fault: $0) }
         let peers = Peers(Self.body, credentials.cluster, list)
         let nodes = list.map(\.key.id)
         let blamed = Mutex(Set<NodeID>())
+        let served = Mutex(0)
+        let shown = Mutex<[UInt8]?>(nil)
+        var holders = PeerTransfer.Holders(nodes.map { SourceEstimate(.member($0), .neighbor) })
+        holders.served = { senders in served.withLock { $0 += Int(senders.values.reduce(0, +)) } }
+        if let kept { peers.begunPieces?.keep(kept, of: peers.transfer) }
         let transfer = try #require(
             PeerTransfer(
                 peers.ask, found: try peers.found(list[0].key, list[0].fault, from: 0), first: nodes[0],
-                holders: .init(nodes.map { SourceEstimate(.member($0), .neighbor) }), caller: peers,
+                holders: holders, caller: peers,
                 pieceLists: PieceListStore(credentials: credentials),
-                cluster: credentials.cluster, timeout: Self.timeout, observe: { _, _ in },
+                cluster: credentials.cluster, timeout: Self.timeout,
+                observe: { _, _ in shown.withLock { $0 = ArrivingBytes.current?.read(0..<1000) } },
                 penalize: { node, _ in _ = blamed.withLock { $0.insert(node) } }))
         let folder = NSTemporaryDirectory() + "edgenode-transfer-" + UUID().uuidString
         defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -185,6 +205,7 @@ import Testing
         let store = try await ChunkStore.open(
             configuration, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         let ingest = try await store.beginIngest(expected: nil, size: nil)
+        try await ingest.write(Array(Self.body.prefix(stored)), at: 0)
         var outcome = Outcome(blamed: [])
         do {
             try await transfer.run(into: ingest, reading: { 0 })
@@ -193,6 +214,9 @@ import Testing
             outcome.failure = error
         }
         outcome.blamed = blamed.withLock { $0 }
+        (outcome.sent, outcome.served) = (peers.sent.withLock { $0 }, served.withLock { $0 })
+        outcome.shown = shown.withLock { $0 }
+        outcome.kept = peers.begunPieces?.remove(peers.transfer, at: 0)
         await ingest.abandon()
         await store.close()
         return (outcome, nodes)
@@ -201,8 +225,39 @@ import Testing
     @Test func fetchesCompleteBodyFromHealthyPeers() async throws {
         for count in 1...3 {
             let (outcome, _) = try await fetch([Fault?](repeating: nil, count: count))
-            #expect(outcome.bytes == Self.body && outcome.blamed.isEmpty)
+            #expect(outcome.bytes == Self.body && outcome.blamed.isEmpty && outcome.served == Self.body.count)
         }
+    }
+
+    @Test func fetchesOnlyBytesThatIngestLacks() async throws {
+        let (outcome, _) = try await fetch([nil], stored: 1_200_000)
+        #expect(outcome.bytes == Self.body && outcome.sent == Self.body.count - 1_200_000)
+    }
+
+    @Test func showsIncompletePieceAndResumesItFromAnotherPeer() async throws {
+        let arriving = ArrivingBytes()
+        let (first, _) = try await ArrivingBytes.$current.withValue(arriving) {
+            try await fetch([.goneHalfway])
+        }
+        #expect(first.shown == Array(Self.body.prefix(1000)))
+        let kept = try #require(first.kept)
+        #expect(kept.count == first.sent && arriving.count == 0 && arriving.read(0..<1) == nil)
+        let (second, _) = try await fetch([nil], kept: kept)
+        #expect(second.bytes == Self.body && second.sent == Self.body.count - first.sent)
+    }
+
+    @Test func suspectsSenderOfWrongKeptPartAndNotPeerThatCompletesIt() async throws {
+        let (liar, arriving) = (try NodeKey.generate().id, ArrivingBytes())
+        var kept = PartialPiece(0..<PeerExchange.pieceLength)
+        kept.add(Self.body.prefix(1000).map { ~$0 }, at: 0, from: liar)
+        let (outcome, _) = try await ArrivingBytes.$current.withValue(arriving) {
+            try await fetch([nil], kept: kept)
+        }
+        #expect(outcome.bytes == Self.body && outcome.blamed.isEmpty)
+        let wrong = arriving.drainSuspected().filter {
+            !$0.isOf(Array(Self.body[Int($0.range.lowerBound)..<Int($0.range.upperBound)]))
+        }
+        #expect(wrong.map(\.node) == [liar])
     }
 
     @Test(arguments: Fault.allCases)

@@ -24,8 +24,6 @@ struct SimulatedTransfer {
     /// The bytes and the requests that each holder was asked for.
     private(set) var bytes: [Int64]
     private(set) var requests: [Int]
-    /// The time at which the first piece was complete.
-    private(set) var firstPiece = 0.0
 
     var total: Int64 { bytes.reduce(0, +) }
 
@@ -72,13 +70,13 @@ struct SimulatedTransfer {
                     guard plan.arrived(first.request, now: now) == .piece else { continue }
                     plan.have(first.request.piece)
                     done.insert(first.request.piece)
-                    if first.request.piece == 0 { firstPiece = Double(time) / 1000 }
                 }
             }
             while done.contains(reader) { reader += 1 }
             for request in hasEvent ? plan.requests(reader: Int64(reader) << 20, now: now, rng: &rng) : [] {
                 let index = nodes.firstIndex(of: request.node) ?? 0
-                queues[index].append((request, time + holders[index].milliseconds, Double(request.range.count)))
+                queues[index].append(
+                    (request, time + holders[index].milliseconds, Double(request.range.count)))
                 bytes[index] += Int64(request.range.count)
                 requests[index] += 1
             }
