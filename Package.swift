@@ -409,7 +409,9 @@ let topLevel: [Target] = [
 // Helpers that use `@testable import` are test targets, so that release builds leave them out.
 let testSupport: [Target] = [
     program("EncoderDigests", ["Support", "Deflate"], optimized),
-    library("GossipSimulation", ["Support", "Gossip", "ChunkStore", "PeerExchange"], optimized),
+    library(
+        "GossipSimulation", ["Support", "Gossip", "FetchPlanning", "ChunkStore", "PeerExchange"],
+        optimized),
     program("GossipTrace", ["GossipSimulation"]),
     program(
         "LyingNode",

@@ -1,7 +1,7 @@
 import GossipSimulation
 
 /// Runs one scenario under one seed and prints its trace's hash, so that two processes can be compared; or measures
-/// a cluster of some size, or its false deaths (docs/benchmarks.md).
+/// a cluster of some size, its false deaths, or a pull by all of its nodes (docs/benchmarks.md).
 @main
 struct GossipTrace {
     static func main() throws {
@@ -17,6 +17,9 @@ struct GossipTrace {
                 try FalseDeaths(
                     nodes: nodes, hours: hours, loss: 0.05, seed: seed, seals: words[4] == "sealed"))
         }
+        if words.first == "swarm", let settings = Swarm.Settings(words.dropFirst().compactMap(Double.init)) {
+            return print(Swarm.run(settings))
+        }
         guard words.count == 2, let seed = UInt64(words[1]),
             let scenario = Scenario.all.first(where: { $0.name == words[0] })
         else { return usage() }
@@ -31,6 +34,7 @@ struct GossipTrace {
             usage: GossipTrace SCENARIO SEED
                    GossipTrace measure NODES ROUNDS sealed|open
                    GossipTrace deaths NODES HOURS SEED sealed|open
+                   GossipTrace swarm NODES MEGABYTES WAN_MBITS LAN_MBITS SEED [SECONDS_UNTIL_LOSS_OF_LEASE_HOLDER]
             """)
         for scenario in Scenario.all { print("  \(scenario.name)") }
     }
