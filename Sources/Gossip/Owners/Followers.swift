@@ -21,14 +21,17 @@ struct Followers: Sendable {
         return chosen
     }
 
-    /// Returns the followers from which a member should fetch. They are a sample of the last quarter of those
-    /// before it, so each follower is named to about the same number of others, and the number of hops from the
-    /// lease holder grows with the logarithm of the number of followers.
+    /// Returns the followers from which a member should fetch.
+    ///
+    /// The first two are at two thirds of its position. Each follower therefore serves about 1.5 others, and the hops
+    /// from the lease holder grow with the logarithm of the position. The rest are a sample from half its position on.
     /// - Parameter seed: selects the sample.
     func sources(for requester: NodeTag, seed: UInt64, where isReachable: (NodeTag) -> Bool) -> [NodeTag] {
         let end = tags.firstIndex(of: requester) ?? tags.count
-        let start = max(0, end - max(Self.named, end / 4))
-        var (window, chosen, random) = (Array(tags[start..<end]), [NodeTag](), seed)
+        let (start, regular) = (max(0, min(end - Self.named, end / 2)), max(0, min(end - 2, end * 2 / 3)))
+        let split = min(end, regular + 2)
+        var chosen = tags[regular..<split].filter(isReachable)
+        var (window, random) = (Array(tags[start..<regular] + tags[split..<end]), seed)
         while chosen.count < Self.named, !window.isEmpty {
             random = mixed(random)
             let tag = window.remove(at: Int(random % UInt64(window.count)))

@@ -235,6 +235,7 @@ package final class Download: Sendable {
     /// Aborts all readers. The bytes are discarded, unless they belong to a digest-named body that can be
     /// resumed.
     private func fail(_ failure: FetchFailure) async {
+        arriving.hasFailed = true
         if case .mismatch = failure { await partials.reject(of: self) }
         // The download that completes the body will check these parts.
         if let expected = request.expected {

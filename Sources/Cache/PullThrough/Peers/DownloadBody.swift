@@ -43,6 +43,11 @@ final class DownloadBody: LocalBody {
 
     var isFed: Bool { subscription.download.state.withLock { $0.plan.isFed } }
 
+    var isFollowing: Bool {
+        subscription.download.arriving.isSupplied
+            && subscription.download.state.withLock { $0.plan.isFromNodes }
+    }
+
     var present: [Range<Int64>] { ingest.present }
 
     var arriving: Int64 { subscription.download.arriving.count }

@@ -48,6 +48,11 @@ package struct SourceSelection: Sendable {
     /// tried.
     private static let silentLimit = 4
 
+    /// A member that is told of this many other followers leaves the lease holder to them.
+    private static let crowdSize = GossipMessage.tagLimit - 1
+    /// A follower that is waiting for its own first bytes takes longer than this to reply.
+    private static let promptReply = Duration.milliseconds(500)
+
     /// The number of members of a step `find` that are asked. The others only add to a transfer.
     package static let askedLimit = 4
     /// The maximum number of steps `find` for one group of holders outside the zone.
@@ -66,6 +71,12 @@ package struct SourceSelection: Sendable {
     private var step: Step?
     /// The current lease holder.
     private var holder: NodeID?
+    private let followsFollowers: Bool
+    /// The followers that were first named with the lease holder. An owner of release 0.5.0 goes on to name later
+    /// ones, which wait for this node.
+    private var followers: [NodeID] = []
+    /// When the followers were asked instead of the lease holder.
+    private var crowdAsked: Instant?
     /// The previous lease holders that released the lease.
     private var before: Set<NodeID> = []
     private var silent: Set<NodeID> = []
@@ -84,13 +95,15 @@ package struct SourceSelection: Sendable {
     ///   - zone: the members of this node's zone.
     ///   - skipsLocalZone: the holders in this zone have failed to deliver the content, or are too slow.
     ///   - spansZones: whether other zones may be fetching the content from the same upstream.
+    ///   - isRelayed: whether followers pass the content on in pieces that can be combined, as they do a blob.
     ///   - timeout: how long to wait for a lease holder that has no bytes yet.
     package init(
         ranked: [SourceEstimate], zone: Set<NodeID>, skipsLocalZone: Bool = false,
-        spansZones: Bool = false, timeout: Duration = Self.timeout
+        spansZones: Bool = false, isRelayed: Bool = false, timeout: Duration = Self.timeout
     ) {
         near = ranked.filter { $0.kind == .neighbor }.compactMap(\.id.node)
         (self.zone, self.spansZones, self.timeout) = (zone, spansZones, timeout)
+        followsFollowers = isRelayed && !skipsLocalZone
         self.skipsLocalZone = skipsLocalZone || ranked.first?.kind != .neighbor
         let holders = ranked.prefix { $0.id.node != nil }
         passesHolders = ranked.dropFirst(holders.count).contains { $0.id.node != nil }
@@ -125,7 +138,13 @@ package struct SourceSelection: Sendable {
             if case .notFound(let silent) = event { self.silent.formUnion(silent) }
             if let fetcher { return leave(fetcher, unlessPending: event != .denied, now) }
             if isOutside || isLastLook { return outside() }
-            guard holder != nil else { return askOwners(now) }
+            guard let holder else { return askOwners(now) }
+            defer { crowdAsked = nil }
+            if let asked = crowdAsked,
+                event == .denied || now - asked < Self.promptReply || now - (begun ?? now) >= timeout
+            {
+                return .find([holder])
+            }
             // The holder's request may still be in flight; it has nothing to offer before its first bytes. A
             // denial is final.
             guard case .notFound = event, let begun, now - begun < timeout else { return outside() }
@@ -136,14 +155,29 @@ package struct SourceSelection: Sendable {
         case (.askOwners, .owners(.leased(let holder), let others)):
             if let last = self.holder, last != holder, !silent.contains(last) { before.insert(last) }
             guard before.count < Self.followLimit else { return lookOnce(others) }
+            let nodes = others.filter { zone.contains($0) && ($0 == holder || !near.contains($0)) }
+            if self.holder != holder { followers = nodes.filter { $0 != holder } }
             self.holder = holder
             silent.remove(holder)
-            return .find(others.filter { zone.contains($0) && ($0 == holder || !near.contains($0)) })
+            return .find(spread(behind: holder, now) ?? nodes)
         case (.askOwners, .owners(let lease, let others)):
             if case .granted = lease { isGranted = true }
             return lookOnce(others)
         default: preconditionFailure("\(event) cannot follow \(step.map { "\($0)" } ?? "nothing")")
         }
+    }
+
+    /// Returns the members to ask if there are enough followers to relieve the lease holder. It is then a
+    /// `ReserveSource`, and in a crowd no source at all.
+    private mutating func spread(behind holder: NodeID, _ now: Instant) -> [NodeID]? {
+        var nodes = followers.filter { !silent.contains($0) }
+        guard followsFollowers, nodes.count >= ReserveSource.regularCount else { return nil }
+        if nodes.count >= Self.crowdSize {
+            crowdAsked = now
+        } else {
+            nodes.insert(holder, at: ReserveSource.regularCount)
+        }
+        return nodes
     }
 
     private mutating func askOwners(_ now: Instant) -> Step {

@@ -15,17 +15,21 @@ package struct FindResponse: Hashable, Sendable {
     package var isComplete: Bool
     /// Whether the peer is still downloading the content from upstream, rather than from other peers.
     package var isFed: Bool
+    /// Whether the peer is downloading the content from peers that have more of it or are receiving it.
+    package var isFollowing: Bool
     package var present: [Range<Int64>]
     package var pieces: PieceList.Part?
     package var bytes: [UInt8]?
 
     package init(
         metadata: ContentMetadata, transfer: TransferKey, isComplete: Bool, isFed: Bool = false,
+        isFollowing: Bool = false,
         present: [Range<Int64>],
         pieces: PieceList.Part? = nil, bytes: [UInt8]? = nil
     ) {
         (self.metadata, self.transfer, self.isComplete) = (metadata, transfer, isComplete)
         (self.isFed, self.present, self.pieces, self.bytes) = (isFed, present, pieces, bytes)
+        self.isFollowing = isFollowing
     }
 
     /// Returns whether the peer has bytes outside the ranges in `present`.
@@ -37,8 +41,8 @@ package struct FindResponse: Hashable, Sendable {
         var writer = WireWriter(capacity: 256)
         metadata.write(to: &writer)
         transfer.write(to: &writer)
-        writer.write(
-            UInt8((isComplete ? 1 : 0) | (pieces == nil ? 0 : 2) | (bytes == nil ? 0 : 4) | (isFed ? 8 : 0)))
+        let flags = [isComplete, pieces != nil, bytes != nil, isFed, isFollowing]
+        writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         let runs = present.prefix(Self.rangeLimit)
         writer.writeNumber(runs.count)
         for run in runs {
@@ -57,6 +61,7 @@ package struct FindResponse: Hashable, Sendable {
         let flags: UInt8 = try reader.read()
         isComplete = flags & 1 != 0
         isFed = flags & 8 != 0
+        isFollowing = flags & 16 != 0
         var present: [Range<Int64>] = []
         var last: Int64 = -1
         for _ in 0..<(try reader.readCount(limit: Self.rangeLimit)) {

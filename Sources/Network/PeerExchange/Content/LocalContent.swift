@@ -67,6 +67,8 @@ package protocol LocalBody: Sendable {
     var isComplete: Bool { get }
     /// Whether more bytes are arriving from upstream.
     var isFed: Bool { get }
+    /// Whether more bytes are arriving from peers.
+    var isFollowing: Bool { get }
     /// The byte ranges that are present, in order.
     var present: [Range<Int64>] { get }
     /// The number of bytes in partially received pieces.
@@ -88,6 +90,7 @@ package protocol LocalBody: Sendable {
 extension LocalBody {
     /// A cached body never changes.
     package var hasFailed: @Sendable () -> Bool { { false } }
+    package var isFollowing: Bool { false }
     package var arriving: Int64 { 0 }
     package func noteSent(_ range: Range<Int64>) {}
     package func begun(_ range: Range<Int64>) -> [UInt8]? { nil }

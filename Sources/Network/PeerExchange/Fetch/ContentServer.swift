@@ -107,7 +107,7 @@ package final class ContentServer: Sendable {
             if !body.isComplete, knownBytes > 0 { await body.waitForMore(than: knownBytes, within: timeout) }
             var found = FindResponse(
                 metadata: body.metadata, transfer: body.transfer, isComplete: body.isComplete,
-                isFed: body.isFed,
+                isFed: body.isFed, isFollowing: body.isFollowing,
                 present: body.shown)
             if wantsBytes, body.isComplete, let size = body.metadata.size,
                 size <= Int64(FindResponse.inlineLimit)

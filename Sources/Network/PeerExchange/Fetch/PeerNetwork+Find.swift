@@ -166,16 +166,26 @@ extension PeerNetwork {
         }
     }
 
+    /// - Parameters:
+    ///   - acceptsFollowers: whether to wait for a member that follows another. A lease holder must not, because that
+    ///     member may be following it.
+    ///   - recruits: whether neighbors that get the content later join the transfer.
     func transfer(
-        _ request: ContentRequest, having present: [Range<Int64>] = [], from nodes: [NodeID]
+        _ request: ContentRequest, having present: [Range<Int64>] = [], from nodes: [NodeID],
+        acceptsFollowers: Bool = false, recruits: Bool = false
     ) async -> SearchTarget<PeerTransfer> {
         let members = await estimates(of: Array(nodes.prefix(SourceSelection.askedLimit + 9)))
         return await findFirst(request, at: members, wantsBytes: false) {
             found, node, passed -> PeerTransfer? in
             // Skip a peer that is itself waiting for the rest and has nothing that this node lacks.
-            guard found.isFed || found.adds(to: present) else { return nil }
+            let isNear = members.contains { $0.id.node == node && $0.kind == .neighbor }
+            guard found.isFed || found.isFollowing && isNear && acceptsFollowers || found.adds(to: present)
+            else { return nil }
             var holders = PeerTransfer.Holders(members.filter { !($0.id.node.map(passed.contains) ?? true) })
             holders.ranking = meter.ranking
+            if recruits, isNear {
+                holders.more = { [weak self] in await self?.recruits(for: request, beyond: $0) ?? [] }
+            }
             holders.served = { [meter] senders in
                 meter.changeChoice(for: request.subject) { choice in
                     for (node, count) in senders { choice.served[.member(node), default: 0] += count }

@@ -33,8 +33,10 @@ extension PeerNetwork {
         let size = search.missing ?? Self.usualSize
         let ranked = await rank(request, search, for: size)
         meter.noteRanking(ranked, of: request.subject, size: size)
-        let result = await seek(request, ranked, search) {
-            await self.transfer(request, having: search.present, from: $0)
+        let isBlob = if case .blob = request.subject { true } else { false }
+        let result = await seek(request, ranked, search, isRelayed: isBlob) { nodes, hasLease in
+            await self.transfer(
+                request, having: search.present, from: nodes, acceptsFollowers: !hasLease, recruits: isBlob)
         }
         guard let (transfer, node) = result.found else {
             return .upstream(
@@ -67,7 +69,8 @@ extension PeerNetwork {
         var search = SourceSearch()
         search.children = children
         let result = await seek(request, await rank(request, search, for: 0), search, timeout: timeout) {
-            await self.whole(request, limit: limit, from: $0)
+            nodes, _ in
+            await self.whole(request, limit: limit, from: nodes)
         }
         return (result.found?.0, result.lease)
     }
@@ -100,14 +103,16 @@ extension PeerNetwork {
     /// - Parameter find: requests the content from the given members, in order.
     private func seek<Value: Sendable>(
         _ request: ContentRequest, _ ranked: [SourceEstimate], _ search: SourceSearch,
-        timeout: Duration = SourceSelection.timeout, _ find: (_ nodes: [NodeID]) async -> SearchTarget<Value>
+        isRelayed: Bool = false, timeout: Duration = SourceSelection.timeout,
+        _ find: (_ nodes: [NodeID], _ hasLease: Bool) async -> SearchTarget<Value>
     ) async -> SearchResult<Value> {
         let id = id(of: request)
         let zone = Set(gossip.members.filter { $0.zone == gossip.credentials.zone }.map(\.node))
         let suppliers = suppliers(of: request)
         var plan = SourceSelection(
             ranked: ranked, zone: zone, skipsLocalZone: search.localZoneFailed || search.localZoneIsSlow,
-            spansZones: search.leaseRequest != nil && suppliers == nil, timeout: timeout)
+            spansZones: search.leaseRequest != nil && suppliers == nil, isRelayed: isRelayed, timeout: timeout
+        )
         var result = SearchResult<Value>(passesHolders: plan.passesHolders)
         var event = SourceSelection.Event.start
         var hasClaimed = false
@@ -116,7 +121,7 @@ extension PeerNetwork {
             case .find(let offered):
                 let nodes = offered.filter { suppliers?.contains($0) ?? true }
                 // Waiting for a lease holder is pointless if its content would not be accepted.
-                switch nodes.isEmpty && !offered.isEmpty ? .denied : await find(nodes) {
+                switch nodes.isEmpty && !offered.isEmpty ? .denied : await find(nodes, result.lease != nil) {
                 case .found(let found, let node):
                     result.found = (found, node)
                     if zone.contains(node) { result.lease = nil }

@@ -127,7 +127,11 @@ package final class PeerTransfer: Sendable {
     /// - Throws: `PeerTransferFailure`, or any error from the ingest.
     package func run(into ingest: Ingest, reading: @escaping @Sendable () -> Int64) async throws {
         if ingest.size == nil { try ingest.setSize(size) }
-        defer { pieceLists.forget(transfer) }
+        let arriving = ArrivingBytes.current
+        defer {
+            arriving?.isSupplied = false
+            pieceLists.retire(transfer) { arriving?.hasFailed ?? true }
+        }
         let (events, inbox) = AsyncStream.makeStream(of: Event.self)
         try await withThrowingTaskGroup(of: Void.self) { group in
             defer {
@@ -166,7 +170,7 @@ package final class PeerTransfer: Sendable {
         var rng = GossipRandom()
         let present = ingest.present
         var course = PeerTransferState(
-            transfer, size: size, from: starters, isFed: begun.isFed, present: present,
+            transfer, size: size, from: starters, isFed: begun.isFed || begun.isFollowing, present: present,
             ranking: holders.ranking,
             in: cluster, timeout, now: now)
         var assembly = PieceAssembly(size: size, arriving: ArrivingBytes.current)
@@ -184,7 +188,8 @@ package final class PeerTransfer: Sendable {
             switch event {
             case .found(let node, let found):
                 try course.note(
-                    node, has: found.isComplete ? nil : found.present, found.pieces, isFed: found.isFed,
+                    node, has: found.isComplete ? nil : found.present, found.pieces,
+                    isFed: found.isFed || found.isFollowing && caller.isNear(node),
                     now: now)
                 if found.isFed, caller.isNear(node), let range = copy.next(found.present, now: now) {
                     group.addTask {
@@ -222,6 +227,7 @@ package final class PeerTransfer: Sendable {
             for effect in course.drainEffects() { perform(effect) }
             if course.isDone { return }
             if let failure = course.failure(now: now) { throw failure }
+            ArrivingBytes.current?.isSupplied = course.isSupplied
             for query in course.queries(
                 reader: reading(), remotePart: caller.remotePartLimit, now: now, rng: &rng)
             {
@@ -274,14 +280,28 @@ package final class PeerTransfer: Sendable {
     private func follow(_ node: NodeID, known found: FindResponse?, _ inbox: AsyncStream<Event>.Continuation)
         async
     {
+        let start = ContinuousClock.now
+        let isRegular = holders.ranked.prefix(ReserveSource.regularCount).contains { $0.id.node == node }
+        var reserve = isRegular || !caller.isNear(node) ? nil : ReserveSource()
+        var isWhole = false
+        func report(_ found: FindResponse) {
+            var found = found
+            if !found.isComplete {
+                found.present =
+                    reserve?.delayed(found.present, now: GossipTime() + (.now - start)) ?? found.present
+            }
+            isWhole = found.isComplete || found.present == [0..<size]
+            inbox.yield(.found(node, found))
+        }
         var bytes: Int64 = 0
         if let found {
-            inbox.yield(.found(node, found))
+            report(found)
             bytes = found.present.reduce(0) { $0 + $1.upperBound - $1.lowerBound }
         }
         let count = PieceList.pieceCount(of: size)
         var failures = 0
-        var isWhole = false
+        // A supplier learns the digest of a piece before it has the piece, so a long poll does not delay the list.
+        var listMayContinue = true
         while !Task.isCancelled {
             let (supplier, pieces) = list.withLock { $0 }
             let wantsList = node == supplier && pieces < count
@@ -293,7 +313,7 @@ package final class PeerTransfer: Sendable {
             }
             do throws(PeerFailure) {
                 let request = PeerRequest.find(
-                    ask, knownBytes: wantsList ? 0 : bytes,
+                    ask, knownBytes: wantsList && listMayContinue ? 0 : bytes,
                     knownPieces: wantsList ? pieces : count,
                     timeout: UInt32(timeout.poll / .milliseconds(1)), wantsBytes: false)
                 let began = ContinuousClock.now
@@ -318,10 +338,12 @@ package final class PeerTransfer: Sendable {
                     return await giveUp(node, "the content changed on the peer", inbox)
                 }
                 bytes = answer.present.reduce(0) { $0 + $1.upperBound - $1.lowerBound }
-                inbox.yield(.found(node, answer))
-                isWhole = answer.isComplete || bytes >= size
-                // Avoid a busy loop if the peer responds immediately.
-                if ContinuousClock.now - began < .milliseconds(2) {
+                report(answer)
+                listMayContinue = !wantsList || answer.pieces?.digests.count ?? 0 >= PieceList.partLimit / 2
+                if reserve != nil, !wantsList, !isWhole {
+                    try? await Task.sleep(for: ReserveSource.delay)
+                } else if ContinuousClock.now - began < .milliseconds(2) {
+                    // Avoid a busy loop if the peer responds immediately.
                     try? await Task.sleep(for: .milliseconds(5))
                 }
             } catch {

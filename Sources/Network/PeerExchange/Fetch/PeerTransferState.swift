@@ -40,7 +40,7 @@ package struct PeerTransferState: Sendable {
     private var busySince: GossipTime?
     /// Whether a peer was too busy to report its ranges and no peer has reported since.
     private var awaitsRanges = false
-    /// The peers that are fetching the body from upstream.
+    /// The peers that are fetching the body from upstream, or from a peer that has more of it.
     private var fed: [NodeID]
     private var lastReason = "no peer responded"
     private var effects: [Effect] = []
@@ -77,6 +77,8 @@ package struct PeerTransferState: Sendable {
     package mutating func resume(_ piece: Int, gaps: [Range<Int64>]) { plan.resume(piece, gaps: gaps) }
 
     package var isDone: Bool { plan.isDone }
+    /// Whether a peer has more of the body or is receiving it.
+    package var isSupplied: Bool { !fed.isEmpty || plan.isWaiting || plan.hasOpen }
     /// Returns a piece's digest from the piece list, or nil if it is not known yet.
     package func digest(of piece: Int) -> [UInt8]? { judge.digest(of: piece) }
     /// The peer that supplies the piece list, and the number of digests received from it.
@@ -213,7 +215,7 @@ package struct PeerTransferState: Sendable {
         if plan.nodes.isEmpty { return .nobodyLeft(lastReason) }
         // Requests in flight have their own timeout, because a piece may take long on a slow link.
         if plan.isWaiting { progress = now }
-        let isOrphan = !awaitsRanges && fed.isEmpty && !plan.isWaiting && !plan.hasOpen
+        let isOrphan = !awaitsRanges && !isSupplied
         let limit = isOrphan ? timeout.orphaned : fed.isEmpty ? timeout.growth : timeout.feeding
         guard now - progress > limit else { return nil }
         return isOrphan ? .orphaned : awaitsRanges ? .busy : .stalled

@@ -13,7 +13,22 @@ package final class ArrivingBytes: Sendable {
     private let pieces = Mutex<[Int64: PartialPiece]>([:])
     private let suspected = Mutex<[PartialPiece.Given]>([])
 
+    private let supplied = Atomic(true)
+    private let failed = Atomic(false)
+
     package init() {}
+
+    /// False once the peers have no more bytes and receive none.
+    package var isSupplied: Bool {
+        get { supplied.load(ordering: .relaxed) }
+        set { supplied.store(newValue, ordering: .relaxed) }
+    }
+
+    /// Whether the download has failed, so that the piece list that it used may be wrong.
+    package var hasFailed: Bool {
+        get { failed.load(ordering: .relaxed) }
+        set { failed.store(newValue, ordering: .relaxed) }
+    }
 
     package var count: Int64 { max(0, bytes.load(ordering: .relaxed)) }
 

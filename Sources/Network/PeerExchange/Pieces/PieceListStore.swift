@@ -4,10 +4,12 @@ internal import Support
 internal import Synchronization
 
 /// The piece lists that this node can serve: its own, computed on first request, and those of other nodes for
-/// bodies that it is still fetching from peers.
+/// bodies that it is fetching from peers.
 package final class PieceListStore: Sendable {
     /// The maximum number of bodies whose lists are kept.
     private static let limit = 256
+    /// How long a list is forwarded after its transfer.
+    private static let retention = Duration.seconds(10)
 
     private struct Own {
         let list: PieceList
@@ -15,11 +17,32 @@ package final class PieceListStore: Sendable {
         let isVoid: @Sendable () -> Bool
     }
 
+    /// A list that another node has signed.
+    private struct Forwarded {
+        var parts: [PieceList.Part] = []
+        /// Set when the transfer has ended.
+        var retired: (until: ContinuousClock.Instant, isVoid: @Sendable () -> Bool)?
+
+        var count: Int { parts.last.map(Self.end) ?? 0 }
+
+        private static func end(of part: PieceList.Part) -> Int { part.first + part.digests.count }
+
+        /// Joins the digests after the first `known`. A part's signature covers all digests up to its last.
+        func part(after known: Int) -> PieceList.Part? {
+            let start = parts.partitioningIndex { Self.end(of: $0) > known }
+            let joined = parts[start...].prefix { Self.end(of: $0) <= known + PieceList.partLimit }
+            guard let first = joined.first, let last = joined.last else { return nil }
+            return PieceList.Part(
+                transfer: last.transfer, size: last.size, signer: last.signer, first: known,
+                digests: Array(joined.flatMap(\.digests).dropFirst(known - first.first)),
+                signature: last.signature)
+        }
+    }
+
     private struct State {
         var own: [TransferKey: Own] = [:]
         var order: [TransferKey] = []
-        /// The signed parts of the lists of bodies being fetched from peers.
-        var others: [TransferKey: [PieceList.Part]] = [:]
+        var others: [TransferKey: Forwarded] = [:]
     }
 
     private let credentials: ClusterCredentials
@@ -29,24 +52,50 @@ package final class PieceListStore: Sendable {
 
     /// Stores a part that another node signed, for a body that this node is still fetching.
     package func note(_ part: PieceList.Part) {
-        state.withLock { $0.others[part.transfer, default: []].append(part) }
+        state.withLock { state in
+            if part.first == 0 { state.others[part.transfer] = Forwarded() }
+            if state.others[part.transfer]?.count == part.first {
+                state.others[part.transfer]?.parts.append(part)
+            }
+        }
     }
 
-    package func forget(_ transfer: TransferKey) { state.withLock { $0.others[transfer] = nil } }
+    /// Discards the parts of a running transfer, which is about to read another list.
+    package func forget(_ transfer: TransferKey) { state.withLock { $0.others[transfer] = Forwarded() } }
+
+    /// Keeps the parts of an ended transfer for the peers that are still reading them. A list with another signer
+    /// would make them start over, and this node would have to hash the body again.
+    /// - Parameter isVoid: returns whether the download has failed.
+    package func retire(_ transfer: TransferKey, isVoid: @escaping @Sendable () -> Bool) {
+        let now = ContinuousClock.now
+        state.withLock { state in
+            state.others[transfer]?.retired = (now + Self.retention, isVoid)
+            // Nobody needs several requests for a list of one piece.
+            if state.others[transfer]?.parts.first?.size ?? 0 <= PeerExchange.pieceLength {
+                state.others[transfer] = nil
+            }
+            state.others = state.others.filter { $0.value.retired.map { $0.until > now } ?? true }
+        }
+    }
 
     /// Returns the part after the first `known` digests, covering the present bytes of `body`, or nil if no
     /// further digest is available yet.
     package func part(of body: any LocalBody, after known: Int) async throws -> PieceList.Part? {
-        let others = state.withLock { $0.others[body.transfer] }
-        if let others { return others.first { $0.first == known } }
         guard let size = body.metadata.size else { return nil }
+        let front =
+            body.isComplete ? size : body.present.first.map { $0.lowerBound == 0 ? $0.upperBound : 0 } ?? 0
+        if let other = state.withLock({ $0.others[body.transfer] }) {
+            let isCurrent = other.retired.map {
+                $0.until > .now && !$0.isVoid() && !body.isFed
+                    && Int64(other.count) * PeerExchange.pieceLength >= front
+            }
+            if isCurrent ?? true { return other.part(after: known) }
+        }
         let own = state.withLock { $0.own[body.transfer] }
         var list =
             own.flatMap { $0.isVoid() ? nil : $0.list }
             ?? PieceList(transfer: body.transfer, size: size, signer: credentials.id)
         guard known < list.pieceCount else { return nil }
-        let front =
-            body.isComplete ? size : body.present.first.map { $0.lowerBound == 0 ? $0.upperBound : 0 } ?? 0
         while list.digests.count < known + PieceList.partLimit, list.digests.count < list.pieceCount {
             let range = PieceList.range(of: list.digests.count, size: size)
             guard range.upperBound <= front else { break }

@@ -137,14 +137,19 @@ package final class Swarm {
                 if let tag = leases.holder(of: layer, now: now), tag != node.tag {
                     let holder = nodes[Int(tag.rawValue)]
                     let verdict = leases.examine(
-                        layer, isSuspected: suspecting == holder.id, lastHeard: holder.isOn ? now : nil, now: now)
+                        layer, isSuspected: suspecting == holder.id, lastHeard: holder.isOn ? now : nil,
+                        now: now)
                     if case .ends = verdict { leases.release(layer, by: tag) }
                 }
                 let holder = leases.ask(layer, by: node.tag, for: Self.leaseTime, now: now)
-                lease = holder == node.tag ? .granted(Self.leaseTime) : .leased(by: nodes[Int(holder.rawValue)].id)
+                lease =
+                    holder == node.tag
+                    ? .granted(Self.leaseTime) : .leased(by: nodes[Int(holder.rawValue)].id)
             }
             let fetchers = leases.fetchers(of: layer, for: node.tag, now: now)
-            let last = leases.lastHolder(of: layer, now: now).flatMap { $0 == node.tag ? nil : nodes[Int($0.rawValue)] }
+            let last = leases.lastHolder(of: layer, now: now).flatMap {
+                $0 == node.tag ? nil : nodes[Int($0.rawValue)]
+            }
             let known = (holders + [last].compactMap(\.self)).map(\.id)
             use(lease, fetchers.map { nodes[Int($0.rawValue)].id }, known)
         }

@@ -42,7 +42,9 @@ final class SwarmNode {
     private var waiting: [() -> Void] = []
     private var connected: Set<Int> = []
 
-    init(_ number: Int, _ id: NodeID, in swarm: Swarm) { (self.number, self.id, self.swarm) = (number, id, swarm) }
+    init(_ number: Int, _ id: NodeID, in swarm: Swarm) {
+        (self.number, self.id, self.swarm) = (number, id, swarm)
+    }
 
     private var network: SwitchedNetwork { swarm.network }
     var tag: NodeTag { NodeTag(rawValue: UInt64(number)) }
@@ -110,7 +112,7 @@ final class SwarmNode {
         let holders = swarm.holders.shuffled(using: &swarm.random).map(\.estimate)
         let selection = SourceSelection(
             ranked: SourceRanking().rank(holders, for: swarm.settings.size - present.count), zone: swarm.zone,
-            skipsLocalZone: triesLeft <= Self.tries / 2)
+            skipsLocalZone: triesLeft <= Self.tries / 2, isRelayed: true)
         follow(selection, after: .start)
     }
 
@@ -136,14 +138,16 @@ final class SwarmNode {
         }
     }
 
-    private func find(at peers: [SwarmNode], from position: Int, silent: [NodeID], else fail: @escaping ([NodeID]) -> Void)
-    {
+    private func find(
+        at peers: [SwarmNode], from position: Int, silent: [NodeID], else fail: @escaping ([NodeID]) -> Void
+    ) {
         guard position < min(peers.count, SourceSelection.askedLimit) else { return fail(silent) }
         let peer = peers[position]
         poll(peer, knownBytes: 0, knownPieces: 0, timeout: .seconds(2)) { [self] result in
             guard case .success(let report?) = result, accepts(report) else {
                 let isSilent = if case .failure = result { true } else { false }
-                return find(at: peers, from: position + 1, silent: silent + (isSilent ? [peer.id] : []), else: fail)
+                return find(
+                    at: peers, from: position + 1, silent: silent + (isSilent ? [peer.id] : []), else: fail)
             }
             releaseLease()
             let transfer = SwarmTransfer(to: self, from: Array(peers[position...]))
@@ -187,7 +191,8 @@ final class SwarmNode {
     ) {
         call(
             peer, timeout: timeout,
-            answer: { reply in peer.answer(knownBytes: knownBytes, knownPieces: knownPieces, reply) }, then: use)
+            answer: { reply in peer.answer(knownBytes: knownBytes, knownPieces: knownPieces, reply) },
+            then: use)
     }
 
     /// Answers as `ContentServer.find` does.
@@ -207,7 +212,9 @@ final class SwarmNode {
             guard list?.signer == number, hashed.until > network.now else { return reply(size, report) }
             network.after(hashed.until - network.now) { reply(size, report) }
         }
-        guard !hasBegun || !isComplete && knownBytes > 0 && present.count <= knownBytes else { return answer() }
+        guard !hasBegun || !isComplete && knownBytes > 0 && present.count <= knownBytes else {
+            return answer()
+        }
         waiting.append(answer)
         network.after(hasBegun ? PeerTransfer.Timeouts().poll : .seconds(1), answer)
     }

@@ -13,6 +13,8 @@ final class SwarmTransfer {
     /// The part of the supplier's list that has been read.
     private var list: SwarmNode.List?
     private var listed = 0
+    private var listMayContinue = true
+    private var reserves: [Int: ReserveSource] = [:]
     private var fed: Set<Int> = []
     private var progress: GossipTime
     private var isRunning = true
@@ -23,7 +25,8 @@ final class SwarmTransfer {
         (self.node, self.peers, supplier) = (node, Array(peers.prefix(10)), peers.first)
         (before, progress) = (node.present.count, node.swarm.network.now)
         plan = FetchPlan(size: node.swarm.settings.size)
-        for piece in 0..<plan.pieceCount where node.present.contains(PieceList.range(of: piece, size: plan.size)) {
+        for piece in 0..<plan.pieceCount
+        where node.present.contains(PieceList.range(of: piece, size: plan.size)) {
             plan.have(piece)
         }
     }
@@ -32,6 +35,7 @@ final class SwarmTransfer {
 
     func run(first report: SwarmNode.Report) {
         for peer in peers { plan.add(peer.estimate) }
+        for peer in peers.dropFirst(ReserveSource.regularCount) { reserves[peer.number] = ReserveSource() }
         note(report, of: peers[0])
         for peer in peers { follow(peer, knownBytes: peer === peers[0] ? report.count : 0) }
         tick()
@@ -39,7 +43,7 @@ final class SwarmTransfer {
 
     private func tick() {
         advance()
-        if isRunning { network.after(.milliseconds(50)) { self.tick() } }
+        if isRunning { network.after(.milliseconds(peers.count > 1 ? 20 : 50)) { self.tick() } }
     }
 
     private func follow(_ peer: SwarmNode, knownBytes: Int64, failures: Int = 0) {
@@ -50,14 +54,20 @@ final class SwarmTransfer {
             return network.after(.milliseconds(50)) { self.follow(peer, knownBytes: knownBytes) }
         }
         node.poll(
-            peer, knownBytes: wantsList ? 0 : knownBytes, knownPieces: wantsList ? read : plan.pieceCount,
+            peer, knownBytes: wantsList && listMayContinue ? 0 : knownBytes,
+            knownPieces: wantsList ? read : plan.pieceCount,
             timeout: timeout.answer + timeout.poll
         ) { [self] result in
             guard isRunning else { return }
             switch result {
             case .success(let report?):
                 note(report, of: peer)
-                let pause: Duration = network.now - began < .milliseconds(2) ? .milliseconds(5) : .zero
+                var pause: Duration = network.now - began < .milliseconds(2) ? .milliseconds(5) : .zero
+                if wantsList {
+                    listMayContinue = (report.list?.count ?? 0) - read >= PieceList.partLimit / 2
+                } else if reserves[peer.number] != nil, report.present != nil {
+                    pause = ReserveSource.delay
+                }
                 network.after(pause) { self.follow(peer, knownBytes: report.count) }
             case .failure where failures == 0: follow(peer, knownBytes: knownBytes, failures: 1)
             case .success(nil), .failure: lose(peer)
@@ -73,7 +83,8 @@ final class SwarmTransfer {
             if let list, list.count > listed { (listed, progress) = (list.count, network.now) }
             plan.list(listed)
         }
-        if plan.note(report.present, at: peer.id) { progress = network.now }
+        let present = report.present.map { reserves[peer.number]?.delayed($0, now: network.now) ?? $0 }
+        if plan.note(present, at: peer.id) { progress = network.now }
         if report.isFed || report.isFollowing { fed.insert(peer.number) } else { fed.remove(peer.number) }
     }
 
@@ -82,6 +93,7 @@ final class SwarmTransfer {
         fed.remove(peer.number)
         guard peer === supplier else { return }
         (supplier, list) = (plan.nodes.first.flatMap { node.swarm.byID[$0] }, nil)
+        listMayContinue = true
         node.forwarded?.count = 0
     }
 
@@ -103,8 +115,8 @@ final class SwarmTransfer {
 
     private func fetch(_ request: FetchPlan.Request) {
         guard let peer = peers.first(where: { $0.id == request.node }) else { return }
-        node.call(peer, timeout: timeout.piece, answer: { reply in reply(Int64(request.range.count), ()) }) {
-            [self] result in
+        let answer = { (reply: (Int64, Void) -> Void) in reply(Int64(request.range.count), ()) }
+        node.call(peer, timeout: timeout.piece, answer: answer) { [self] result in
             guard isRunning, node.isOn else { return }
             if case .failure = result {
                 plan.failed(request, now: network.now)

@@ -71,7 +71,9 @@ final class SwitchedNetwork {
     }
 
     /// - Parameter lost: is called instead of `arrived` if the sender is switched off.
-    func send(_ count: Int64, from sender: Int, to receiver: Int, lost: @escaping Action, arrived: @escaping Action) {
+    func send(
+        _ count: Int64, from sender: Int, to receiver: Int, lost: @escaping Action, arrived: @escaping Action
+    ) {
         let port = ports[sender]
         guard !port.isOff else { return lost() }
         let connection = port.connections[receiver] ?? Connection(receiver: receiver)
