@@ -221,4 +221,34 @@ import Testing
                 + [(cached(1), .find([near[1]]))] + waiting
                 + [(cached(2), .find([near[1], near[2]])), (.notFound(), .upstream)])
     }
+
+    // MARK: crowds
+
+    private func crowd(_ count: UInt8) -> (plan: SourceSelection, holder: NodeID, followers: [NodeID]) {
+        let followers = (0..<count).compactMap { NodeID(bytes: [UInt8](repeating: 100 + $0, count: 32)) }
+        return (SourceSelection(ranked: [], zone: Set(near + followers), isRelayed: true), near[0], followers)
+    }
+
+    @Test func leaseHolderIsReserveBehindFirstNamedFollowers() {
+        let (plan, holder, followers) = crowd(4)
+        let asked = SourceSelection.Step.find([followers[0], followers[1], holder, followers[2]])
+        play(
+            plan,
+            asking + [
+                (.owners(.leased(by: holder), others: [holder] + followers.prefix(3)), asked),
+                (.notFound(), .wait(.milliseconds(30))), (.done, .askOwners(suspecting: nil)),
+                (.owners(.leased(by: holder), others: [holder] + followers), asked),
+            ])
+    }
+
+    @Test func crowdAsksLeaseHolderOnlyIfFollowersAreNotWaiting() {
+        let (plan, holder, followers) = crowd(7)
+        let named: Line = (.owners(.leased(by: holder), others: [holder] + followers), .find(followers))
+        play(plan, asking + [named, (.notFound(), .find([holder]))])
+        play(plan, each: .seconds(1), asking + [named, (.denied, .find([holder]))])
+        play(plan, each: .seconds(1), asking + [named, (.notFound(), .wait(.milliseconds(250)))])
+        play(
+            plan, each: .seconds(5),
+            asking + [named, (.notFound(), .find([holder])), (.notFound(), .upstream)])
+    }
 }

@@ -73,4 +73,22 @@ import Testing
         #expect(rest?.first == 2 && rest?.digests == [cached.digests[2]])
         #expect(cached.reads.withLock { $0 } == 1)
     }
+
+    @Test func forwardsJoinedPartsUntilDownloadFails() async throws {
+        let (body, signer, fate) = (Body(of: 1), try TestRoot().credentials(), Fate())
+        var list = PieceList(transfer: body.transfer, size: body.metadata.size ?? 0, signer: signer.id)
+        var reader = list
+        for (number, digest) in body.digests.enumerated() {
+            list.append(digest)
+            pieceLists.note(list.part(from: number, in: signer.cluster, key: signer.key))
+        }
+        pieceLists.retire(body.transfer) { fate.isFailure.withLock { $0 } }
+        let joined = try #require(try await pieceLists.part(of: body, after: 0))
+        let isValid = reader.extend(with: joined, in: signer.cluster)
+        #expect(isValid && reader == list)
+        #expect(try await pieceLists.part(of: body, after: 1)?.digests.count == 2)
+        #expect(body.reads.withLock { $0 } == 0)
+        fate.isFailure.withLock { $0 = true }
+        #expect(try await pieceLists.part(of: Body(of: 2), after: 0)?.digests == Body(of: 2).digests)
+    }
 }
