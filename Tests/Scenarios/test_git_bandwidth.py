@@ -41,20 +41,47 @@ def peak_rate(link, work, seconds=2):
     return result.result(), peak / seconds
 
 
-class GitBandwidth(ZoneScenario):
-    def test_a_fetch_does_not_burst(self):
-        lab, noise = self.lab(), random.Random(1)
-        site = lab.site("shop", down=100e6)
-        node = lab.node("edge", site, bandwidth=f'rate = "{RATE} B/s"')
-        files = {f"part{number}": noise.randbytes(1_000_000) for number in range(3)}
-        server = self.enterContext(closing(GitServer(lab, node.folder, files)))
-        url = f"https://{server.address}:{server.listener.server_port}/{{name}}"
-        node.more = f'[[go.git]]\nmodules = ["corp.test/*"]\nurl = "{url}"\n[[access.rule]]\ncontent = "go"\nwho = "anyone"\ngrant = "private"\n'
-        node.set(upstream=f'ca_files = ["{node.folder}/ca.crt"]', go='upstreams = "off"')
-        node.start()
+class GitScenario(ZoneScenario):
+    def setUp(self):
+        self.wan, noise = self.lab(), random.Random(1)
+        self.site = self.wan.site("shop", down=100e6)
+        self.edge = self.wan.node("edge", self.site, bandwidth=f'rate = "{RATE} B/s"')
+        self.files = {f"part{number}": noise.randbytes(RATE) for number in range(4)}
+        self.server = self.enterContext(closing(GitServer(self.wan, self.edge.folder, self.files)))
+        self.url = f"https://{self.server.address}:{self.server.listener.server_port}/"
 
+    def fetch(self, url):
+        """Returns the seconds that the module takes, and the peak rate on the link."""
+        self.edge.more = f"""[[go.git]]
+            modules = ["corp.test/*"]
+            url = "{url}{{name}}"
+            [[access.rule]]
+            content = "go"
+            who = "anyone"
+            grant = "private"
+            """
+        self.edge.set(upstream=f'ca_files = ["{self.edge.folder}/ca.crt"]', go='upstreams = "off"')
+        self.edge.start()
         start = time.monotonic()
-        body, peak = peak_rate(site.link, lambda: node.get("/corp.test/lib/@v/v1.0.0.zip"))
-        seconds = time.monotonic() - start
-        self.assertEqual(zipfile.ZipFile(io.BytesIO(body)).read("corp.test/lib@v1.0.0/part2"), files["part2"])
-        self.assertLess(peak, 1.5 * RATE, f"in {seconds:.1f} s")
+        body, peak = peak_rate(self.site.link, lambda: self.edge.get("/corp.test/lib/@v/v1.0.0.zip"))
+        self.assertEqual(zipfile.ZipFile(io.BytesIO(body)).read("corp.test/lib@v1.0.0/part3"), self.files["part3"])
+        return time.monotonic() - start, peak
+
+
+class Direct(GitScenario):
+    def test_a_fetch_does_not_burst(self):
+        _, peak = self.fetch(self.url)
+        self.assertLess(peak, 1.4 * RATE)
+        self.assertGreater(peak, 0.7 * RATE)
+
+
+class Indirect(GitScenario):
+    def test_a_fetch_from_a_rewritten_url_keeps_the_limit(self):
+        self.edge.write(".gitconfig", f'[url "{self.url}"]\ninsteadOf = https://git.test/\n')
+        seconds, _ = self.fetch("https://git.test/")
+        self.assertGreater(seconds, 3.5)
+
+    def test_a_fetch_over_another_protocol_keeps_the_limit(self):
+        self.edge.write(".gitconfig", f'[url "file://{self.edge.folder}/"]\ninsteadOf = {self.url}\n')
+        seconds, _ = self.fetch(self.url)
+        self.assertGreater(seconds, 3.5)

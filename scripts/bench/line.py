@@ -29,6 +29,8 @@ class Shape:
     queue: float = 0.5
     loss: float = 0
     is_up: bool = True
+    # The rate from the site, if it is not `rate`.
+    up_rate: float | None = None
 
 
 class Line:
@@ -83,7 +85,8 @@ class Direction:
             self.meter.traffic.dropped += 1
             return
         self.meter.count(self.direction, packet)
-        self.busy_until = max(now, self.busy_until) + 8 * len(packet) / shape.rate
+        rate = shape.up_rate if self.direction == UP and shape.up_rate else shape.rate
+        self.busy_until = max(now, self.busy_until) + 8 * len(packet) / rate
         if shape.is_up and self.chance.random() >= shape.loss:
             self.in_flight.append((self.busy_until + shape.round_trip / 2, packet))
 

@@ -17,6 +17,7 @@ from .results import OURS, Result
 # Each module maps the names of its cases to their functions in CASES.
 MODULES = [
     "peers_sources",
+    "peers_rollouts",
 ]
 
 

@@ -54,6 +54,9 @@ extension WireCheck {
             let own = record.observation(at: now)
             try WireViolation.check(!own.isNewer(than: own), "\(own) is newer than itself")
         }
+        if let probe = DelayProbe(parsing: ByteBuffer(bytes: bytes)) {
+            try WireViolation.check(DelayProbe(parsing: probe.encoded) == probe, "\(probe) changes")
+        }
         _ = try? NameRecord(parsing: bytes)
         _ = try? HandshakeResponse(parsing: bytes)
     }
