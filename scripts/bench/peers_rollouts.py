@@ -28,7 +28,7 @@ def measure_rollout(run: Run) -> None:
         wan.office.publish("site/till:1", run.helpers("wan_images").image_of("till", *(os.urandom(10 * MB) for _ in range(4))))
         before = site.line.traffic().down
         wan.office.create_rollout("till", "site/till:1")
-        wait_for(lambda: site.line.traffic().down > before + MB, "the rollout to start")
+        wait_for(lambda: site.line.traffic().down > before + MB, "the rollout starts", 60)
         alone = traffic.rate_of(lambda: site.line.traffic().down, 4)
         with closing(traffic.Transfer(site.node.host, wan.office.host, public=wan.office.host)):
             beside = traffic.rate_of(lambda: site.line.traffic().down, 25)
@@ -51,7 +51,7 @@ def measure_sending(run: Run) -> None:
         site.link.shape(8 * MBIT, uplink, queue=0.3)
         before = site.link.sent
         pool.submit(office.pull, f"app@{image.digest}")
-        wait_for(lambda: site.link.sent > before + MB, "the pull to start")
+        wait_for(lambda: site.link.sent > before + MB, "the pull starts", 60)
         rate = pool.submit(traffic.rate_of, lambda: site.link.sent, 5)
         run.record("sending, delay of a call", "ms", 1000 * traffic.call_delay(shop.host, office.host, 5))
         run.record("sending, idle uplink", "share", rate.result() / uplink, better="more")

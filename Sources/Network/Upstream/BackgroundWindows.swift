@@ -13,7 +13,8 @@ final class BackgroundWindows: Sendable {
         case failed
     }
 
-    typealias ClockReader = @Sendable (UpstreamOrigin) async -> ClockReply
+    /// Reads the clock of the server that a request went to.
+    typealias ClockReader = @Sendable (TrackedRequest) async -> ClockReply
 
     private struct Entry {
         var window: BackgroundWindow
@@ -41,9 +42,12 @@ final class BackgroundWindows: Sendable {
     }
 
     /// Records a sample of a background transfer from `server`, and returns its receive window in bytes.
-    /// - Parameter base: The lowest round trip of the transfer's connection in seconds.
+    /// - Parameters:
+    ///   - nodeRequest: The transfer's request if the server is a node. Other servers are not asked for their time.
+    ///   - base: The lowest round trip of the transfer's connection in seconds.
     func update(
-        _ sample: BackgroundWindow.Sample, from server: SocketAddress, origin: UpstreamOrigin, base: Double
+        _ sample: BackgroundWindow.Sample, from server: SocketAddress, nodeRequest: TrackedRequest?,
+        base: Double
     ) -> Int {
         state.withLock { state in
             let now = now
@@ -54,10 +58,11 @@ final class BackgroundWindows: Sendable {
                 state.entries.removeValue(forKey: server)
                 ?? Entry(window: BackgroundWindow(.receiving, base: base, now: now))
             let size = entry.window.update(sample, now: now)
-            if entry.reader == nil, let read = state.readClock, entry.window.readingInterval(now: now) != nil
+            if entry.reader == nil, let nodeRequest, let read = state.readClock,
+                entry.window.readingInterval(now: now) != nil
             {
                 // The task is detached so that its requests do not count as background transfers.
-                entry.reader = Task.detached { await self.follow(server, at: origin, with: read) }
+                entry.reader = Task.detached { await self.follow(server, of: nodeRequest, with: read) }
             }
             state.entries[server] = entry
             return size
@@ -65,10 +70,10 @@ final class BackgroundWindows: Sendable {
     }
 
     /// Reads the clock for as long as the window asks for it.
-    private func follow(_ server: SocketAddress, at origin: UpstreamOrigin, with read: ClockReader) async {
+    private func follow(_ server: SocketAddress, of request: TrackedRequest, with read: ClockReader) async {
         while !Task.isCancelled {
             let sent = now
-            let reply = await read(origin)
+            let reply = await read(request)
             let received = now
             if case .unsupported = reply { return }
             if case .time(let time) = reply {

@@ -16,6 +16,8 @@ final class ConnectionMonitor: ChannelDuplexHandler {
     private var origin: UpstreamOrigin?
     private var request: TrackedRequest?
     private var hasResponseHead = false
+    /// Whether the server has shown itself to be a node.
+    private var isNode = false
     /// When the response began to arrive, at first or after a pause, and when it last did.
     private var burst: (start: NIODeadline, end: NIODeadline)?
     /// When the last response ended, or nil before the first one has.
@@ -58,8 +60,11 @@ final class ConnectionMonitor: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch unwrapInboundIn(data) {
-        case .head:
+        case .head(let head):
             hasResponseHead = true
+            if request?.isBackground == true, head.headers.contains(name: NodeHeaders.contentClass) {
+                isNode = true
+            }
             if let origin { table.record(roundTrip: reported.roundTrip, from: origin) }
         case .body: break
         case .end: end(on: context.channel)
@@ -127,7 +132,8 @@ final class ConnectionMonitor: ChannelDuplexHandler {
             roundTrip: roundTrip.map { $0 / .seconds(1) }, segmentSize: current.segmentSize)
         clampWindow(
             to: table.windows.update(
-                sample, from: server, origin: request.origin, base: current.minimumRoundTrip / .seconds(1)),
+                sample, from: server, nodeRequest: isNode || table.isParent(request.origin) ? request : nil,
+                base: current.minimumRoundTrip / .seconds(1)),
             on: channel)
     }
 

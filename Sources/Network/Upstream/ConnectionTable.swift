@@ -88,6 +88,8 @@ final class ConnectionTable: Sendable {
 
     // MARK: measurements
 
+    func isParent(_ origin: UpstreamOrigin) -> Bool { parents.contains(origin) }
+
     /// Counts IP bytes that were exchanged with `origin`.
     func count(received: Int, sent: Int, with origin: UpstreamOrigin?) {
         let source: TrafficSource = origin.map(parents.contains) == true ? .parent : .upstream

@@ -192,10 +192,11 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         }
     }
 
-    /// Asks a server for its time. Only nodes tell it, so any other server is asked once for each window.
-    private func readClock(of origin: UpstreamOrigin) async -> BackgroundWindows.ClockReply {
-        let url = UpstreamURL(origin: origin, path: "/healthz")
-        let request = UpstreamRequest(url, limit: 0, method: .head, authorization: .none)
+    /// Asks the node that serves a transfer for its time.
+    private func readClock(of transfer: TrackedRequest) async -> BackgroundWindows.ClockReply {
+        let url = UpstreamURL(origin: transfer.origin, path: "/healthz")
+        var request = UpstreamRequest(url, limit: 0, method: .head, authorization: .none)
+        request.tls = transfer.tls
         guard
             let (response, _) = try? await send(
                 request, credentials.current, to: url, isOwn: true, deadline: .now() + .seconds(10))

@@ -11,6 +11,8 @@ final class TrackedRequest: Sendable {
 
     let id = String(TrackedRequest.count.wrappingAdd(1, ordering: .relaxed).newValue)
     let origin: UpstreamOrigin
+    /// The additional TLS settings for `origin`.
+    let tls: UpstreamTLS?
     let isLongPoll: Bool
     /// Whether the request may be sent again if its connection turns out to be dead.
     let isRepeatable: Bool
@@ -26,6 +28,7 @@ final class TrackedRequest: Sendable {
     /// Takes the priority from the current task.
     init(_ request: UpstreamRequest, to origin: UpstreamOrigin) {
         self.origin = origin
+        tls = origin == request.redirectedFrom ?? request.url.origin ? request.tls : nil
         flow = Flow.current ?? (Flow.isPrefetch ? Flow(.brief) : nil)
         isLongPoll = request.longPoll != nil
         // A chunk of an upload could be appended twice, and the ticket of a long poll is valid only once.
