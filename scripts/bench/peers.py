@@ -18,6 +18,7 @@ from .results import OURS, Result
 MODULES = [
     "peers_sources",
     "peers_rollouts",
+    "peers_chunks",
 ]
 
 
