@@ -70,7 +70,8 @@ def compare_holders(run: Run, row: str, rates: Sequence[float], layers: Sequence
         with run.lab() as lab:
             site = lab.site("office")
             first, *others = holders = [lab.node(f"holder{number}", site) for number in range(len(rates))]
-            _, control = lab.cluster(first, lab.node("control", site, cluster="copies = 1"))
+            # Release 0.5.0 makes no copies, and rejects the key.
+            _, control = lab.cluster(first, lab.node("control", site, cluster="" if run.is_baseline else "copies = 1"))
             fill(run, lab, [first], images)
             first.link.shape(rates[0])
             lab.upstream.link.shape(min(rates))
