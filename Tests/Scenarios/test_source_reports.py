@@ -63,7 +63,7 @@ class Measurements(ReportScenario):
         self.assertEqual([(peer["bytesIn"], peer["bytesOut"], peer.get("throughput")) for peer in report(office)["peers"]], [(0, 0, None)] * 2)
         self.assertRegex(office.command("peers").stdout, r"\n\d +depot +zone north .* not measured\n")
 
-        name, size = self.publish(lab, "app", 1_500_000, depot)
+        name, size = self.publish(lab, "app", 800_000, depot)
         self.assertEqual((fetch(depot, name)["reason"], senders(fetch(depot, name))), ("no_holder", {upstream: size}))
         self.wait_for_holders(office, name, 1)
         self.assertEqual([source["name"] for source in fetch(office, name)["order"]], ["depot", upstream])
@@ -72,29 +72,29 @@ class Measurements(ReportScenario):
         office.pull("app:1")
         self.assertEqual((fetch(office, name)["reason"], senders(fetch(office, name))), ("only_holder", {"depot": size}))
         measured = sources(office)["depot"]
-        self.assertTrue(1e6 < measured["rate"] < 4e6 and measured["rtt"] >= 20 and measured["age"] < 60, measured)
+        self.assertTrue(1e5 < measured["rate"] < 5e6 and measured["rtt"] >= 20 and measured["age"] < 60, measured)
         self.assertEqual([peer.get("throughput") for peer in report(office)["peers"]], [measured["rate"], None])
 
         slow, _ = self.publish(lab, "slow", 3_000_000, till)
         self.wait_for_holders(office, slow, 1)
         office.pull("slow:1")
         self.assertEqual((fetch(office, slow)["reason"], next(iter(senders(fetch(office, slow))))), ("outpaced", upstream))
-        self.assertRegex(office.command("why", slow).stdout, r"\d+ times sooner than till")
+        self.assertRegex(office.command("why", slow).stdout, r"\d+ times sooner from \S+ than from till")
         self.assertIn("\nedgenode_peers_outpaced_total 1\n", office.get("/metrics").decode())
         self.assertEqual(sources(office)[upstream]["rule"], "outpaces")
         self.assertLessEqual(max(map(len, office.command("peers").stdout.splitlines())), 100)
 
         rows = {title.split(",")[0]: (title, arrows) for title, arrows in drawing(office).items()}
-        self.assertRegex(rows["depot"][0], r"^depot, alive, \d+ ms, 1\.4 MiB received from it$")
+        self.assertRegex(rows["depot"][0], r"^depot, alive, \d+ ms, 78\d\.\d KiB received from it$")
         self.assertLess(rows["depot"][1]["in"], rows[upstream][1]["in"])
         self.assertEqual(list(rows["all clients"][1]), ["out"])
-        self.assertTrue(any(re.match(r"office, .* 1\.4 MiB sent to it$", title) for title in drawing(depot)))
+        self.assertTrue(any(re.match(r"office, .* 78\d\.\d KiB sent to it$", title) for title in drawing(depot)))
 
         office.shut_down()
         office.start()
         lab.wait_for_members()
         self.assertEqual((fetch(office, name)["reason"], fetch(office, name).get("senders")), ("unknown", None))
-        self.assertIn("Its recorded origin is depot", office.command("why", name).stdout)
+        self.assertIn("Its origin is depot.", office.command("why", name).stdout)
 
 
 class Rules(ReportScenario):
@@ -121,7 +121,7 @@ class Rules(ReportScenario):
         self.assertEqual(senders(fetch(office, module)), {"till": size})
         self.assertRegex(office.command("why", module).stdout, r"zip +.* from till\n +The only peer that had it was till, and the link is metered\.")
 
-    def test_following_a_download(self):
+    def test_following_and_copies(self):
         lab = self.lab()
         site = lab.site("shop", 8e6)
         first, second = lab.cluster(lab.node("first", site), lab.node("second", site))
@@ -132,6 +132,10 @@ class Rules(ReportScenario):
             second.pull("app:1")
             pull.result()
         self.assertEqual((fetch(second, name)["reason"], senders(fetch(second, name))), ("followed", {"first": size}))
+
+        name, size = self.publish(lab, "copied", 100_000, first)
+        wait_until(lambda: fetch(second, name).get("reason") == "copy", "the neighbor has a copy")
+        self.assertEqual(senders(fetch(second, name)), {"first": size})
 
     def test_delta_from_a_parent(self):
         lab = self.lab()

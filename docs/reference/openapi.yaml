@@ -2686,7 +2686,7 @@ components:
           type: string
           description: >-
             Why the first sender was chosen: `no_holder`, `only_holder`, `neighbor`, `soonest`, `nearest`, `shared`, `followed`,
-            `outpaced`, `zone_order`, `metered`, `limited`, `failed_recently`, `fallback` or `no_peers`. Without senders, it is
+            `outpaced`, `zone_order`, `metered`, `limited`, `failed_recently`, `fallback`, `copy` or `no_peers`. Without senders, it is
             `other_image` or `unknown`.
         explanation: {type: string, description: The reason as a sentence.}
         order:

@@ -101,19 +101,23 @@ struct FetchExplainer {
     private func explain(
         _ reference: Reference, as subject: ContentRequest.Subject, in explanation: inout FetchExplanation
     ) {
-        let choice = catalog.meter.choice(for: subject) ?? catalog.meter.choice(for: .blob(reference.digest))
-        if let choice, !choice.senders.isEmpty { return explanation.describe(choice, in: catalog) }
+        // A zip that arrived as a copy, or by a peer's statement, is recorded under its digest.
+        let choices = [subject, .blob(reference.digest)].compactMap(catalog.meter.choice(for:))
+        if let choice = choices.filter({ !$0.senders.isEmpty }).max(by: { $0.at < $1.at }) {
+            return explanation.describe(choice, in: catalog)
+        }
         let origin =
             switch reference.origin {
             case .imported: "an import"
             case .upstream(let name): catalog.summary(of: .server(name)).name
             case .peers(let keys):
                 keys.map { key in
-                    (try? NodeID(parsing: key)).map { catalog.summary(of: .member($0)).name } ?? key
+                    (try? NodeID(parsing: NodeID.prefix + key)).map { catalog.summary(of: .member($0)).name }
+                        ?? key
                 }
                 .joined(separator: ", ")
             }
         explanation.reason = "unknown"
-        explanation.explanation = "Its recorded origin is \(origin); the node has no record of a download."
+        explanation.explanation = "Its origin is \(origin). The node has no recent record of its download."
     }
 }

@@ -21,6 +21,7 @@ extension FetchExplanation {
 
     private static func words(for choice: SourceMeter.Choice, name: (SourceID) -> String) -> (String, String)
     {
+        if choice.isCopy { return ("copy", "A neighbor placed it here as a copy for the zone.") }
         guard choice.isRanked else { return ("no_peers", "No peers were asked.") }
         var senders = choice.senders.map(\.source)
         var reason = SourceReason(
@@ -35,7 +36,8 @@ extension FetchExplanation {
         case .noHolder: return ("no_holder", "No reachable peer was known to have it.")
         case .followed:
             return (
-                "followed", "This node followed \(sender), which was downloading it or had just finished."
+                "followed",
+                "This node followed the download of \(sender), which had not announced it as complete."
             )
         case .onlyHolder:
             let rule = choice.savesBytes ? ", and \(link)" : ""
@@ -46,9 +48,11 @@ extension FetchExplanation {
             return ("nearest", "The rate of \(sender) was not measured, and no holder was expected sooner.")
         case .neighbor: return ("neighbor", "The only holder in this zone was \(sender).")
         case .outpaced(let other, let times):
+            // A peer that has sent almost nothing gives an arbitrary factor.
+            let factor = times > 100 ? "over 100" : times.formatted(decimals: 0)
             return (
                 "outpaced",
-                "By the measurements, \(sender) delivered \(times.formatted(decimals: 0)) times sooner than \(name(other))."
+                "It would arrive \(factor) times sooner from \(sender) than from \(name(other))."
             )
         case .zoneOrder(let other):
             return ("zone_order", "The setting zone_order puts \(sender) before \(name(other)).")

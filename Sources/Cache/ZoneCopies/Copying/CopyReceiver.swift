@@ -166,6 +166,13 @@ final class CopyReceiver: Sendable {
             let reference = items[item.index].reference
             context.coordinator.metrics.copiesReceived.add()
             context.coordinator.metrics.copyBytesReceived.add(Int(reference.size))
+            // The small files of modules would displace the records of layers and zips.
+            if item.kind == .content, item.cost > 0,
+                ![".mod", ".info"].contains(where: reference.name.text.hasSuffix)
+            {
+                context.coordinator.meter.noteCopy(
+                    of: .blob(reference.digest), size: reference.size, from: job.peer.id)
+            }
             if item.isNewName { idle[reference.name] = items[item.index].idle }
         }
         // This also commits the copies before they are acknowledged.

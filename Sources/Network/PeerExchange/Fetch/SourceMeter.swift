@@ -13,6 +13,8 @@ package final class SourceMeter: Sendable {
         package var size: Int64 = 0
         /// False if no peers were considered.
         package var isRanked = false
+        /// Whether a neighbor has placed the body here as a copy for the zone.
+        package var isCopy = false
         /// The best sources in order, as they were estimated at the time.
         package var ranking: [SourceEstimate] = []
         package var savesBytes = false
@@ -205,6 +207,12 @@ package final class SourceMeter: Sendable {
             (choice.isRanked, choice.size, choice.ranking) = (true, size, kept)
             (choice.savesBytes, choice.isMetered) = (savesBytes, isMetered)
         }
+    }
+
+    /// Records a body that has arrived as a copy for the zone.
+    package func noteCopy(of subject: ContentRequest.Subject, size: Int64, from node: NodeID) {
+        forgetChoice(for: subject)
+        changeChoice(for: subject) { ($0.isCopy, $0.served) = (true, [.member(node): size]) }
     }
 
     /// Changes the choice for a body, or begins one.
