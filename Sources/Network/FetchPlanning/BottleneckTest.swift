@@ -44,6 +44,9 @@ struct BottleneckTest: Sendable {
     /// The time after which a shared link is tested again.
     private var pause = Duration.seconds(4)
 
+    /// The peer that has just been found to fill the link. The caller resets it.
+    var finding: Int?
+
     /// The peer for which the other remote peers are set aside at present.
     var preferred: Int? {
         switch phase {
@@ -56,7 +59,13 @@ struct BottleneckTest: Sendable {
     ///   - nearest: the position of the nearest remote peer that has the whole body.
     ///   - missing: the bytes that have not arrived.
     mutating func advance(_ peers: [FetchPeer], nearest: Int?, missing: Int64, now: GossipTime) {
-        if nearest != self.nearest { (phase, self.nearest) = (.starting, nearest) }
+        if nearest != self.nearest {
+            (phase, self.nearest) = (.starting, nearest)
+            if let known = nearest.map({ peers[$0].estimate }), known.fillsLink, let rate = known.rate {
+                // The known rate is that of all transfers together.
+                phase = .shared(Rates(nearest: rate / 3, others: 0), until: now + pause)
+            }
+        }
         guard let nearest else { return }
         let others = peers.indices.filter {
             $0 != nearest && peers[$0].isRemote && !peers[$0].pending.isEmpty
@@ -78,7 +87,7 @@ struct BottleneckTest: Sendable {
             let rates = Rates(
                 nearest: own, others: others.reduce(0) { $0 + (mark.rate(of: $1, in: peers) ?? 0) })
             // The pause costs time if the links are separate. Peers at one distance rarely lie behind each other.
-            let least = max(0.1, 2 * trip) * (farthest > trip * 1.4 + 0.002 ? 5 : 30)
+            let least = max(0.1, 2 * trip) * (farthest > trip * 1.4 + 0.002 ? 2 : 30)
             let isWorthwhile = Double(missing) / (own + rates.others) > least
             if isWorthwhile, rates.others > own / 5, rates.others < own * 3 * Double(others.count) {
                 phase = .draining(rates)
@@ -92,6 +101,7 @@ struct BottleneckTest: Sendable {
                 let own = mark.rate(of: nearest, in: peers)
             else { break }
             phase = own >= rates.nearest + rates.others / 2 ? .shared(rates, until: now + pause) : .separate
+            if case .shared = phase { finding = nearest }
         case .shared(let rates, let until):
             guard now >= until || peers[nearest].rate(now: now) < rates.nearest / 2 else { return }
             (phase, pause) = (.starting, pause * 4)

@@ -172,6 +172,9 @@ package struct FetchPlan: Sendable {
         return round.run(&self, rng: &rng)
     }
 
+    /// Returns a peer that has been found to fill a shared link since the last call (`SourceEstimate.fillsLink`).
+    package mutating func takeLinkFiller() -> NodeID? { bottleneck.finding.take().map { peers[$0].node } }
+
     /// Returns the position of the nearest peer in another zone that has the whole body.
     private func nearestRemote(now: GossipTime) -> Int? {
         var nearest: (peer: Int, trip: Double)?

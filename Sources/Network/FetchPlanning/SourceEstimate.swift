@@ -32,6 +32,8 @@ package struct SourceEstimate: Hashable, Sendable {
     package var place: Int?
     /// Whether the member has failed recently or is suspected to be down.
     package var isDemoted: Bool
+    /// Whether the member has recently filled a link that it shares with farther zones, so that those add nothing.
+    package var fillsLink = false
 
     package init(
         _ id: SourceID, _ kind: Kind, roundTrip: Duration? = nil, rate: Double? = nil, place: Int? = nil,

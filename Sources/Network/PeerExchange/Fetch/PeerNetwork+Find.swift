@@ -186,6 +186,7 @@ extension PeerNetwork {
             if recruits, isNear {
                 holders.more = { [weak self] in await self?.recruits(for: request, beyond: $0) ?? [] }
             }
+            holders.fillsLink = { [meter] in meter.noteFilledLink(by: $0) }
             holders.served = { [meter] senders in
                 meter.changeChoice(for: request.subject) { choice in
                     for (node, count) in senders { choice.served[.member(node), default: 0] += count }

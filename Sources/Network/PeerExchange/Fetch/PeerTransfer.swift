@@ -35,6 +35,8 @@ package final class PeerTransfer: Sendable {
         package var ranking = SourceRanking()
         /// Receives the bytes that each peer has sent of a verified piece.
         package var served: @Sendable ([NodeID: Int64]) -> Void = { _ in }
+        /// Receives a peer that fills a link that it shares with farther zones.
+        package var fillsLink: @Sendable (NodeID) -> Void = { _ in }
         /// Returns further peers for a running transfer, given those that it has had.
         package var more: (@Sendable (_ known: [NodeID]) async -> [SourceEstimate])?
 
@@ -267,6 +269,7 @@ package final class PeerTransfer: Sendable {
         switch effect {
         case .share(let part): pieceLists.note(part)
         case .forgetList: pieceLists.forget(transfer)
+        case .fillsLink(let node): holders.fillsLink(node)
         case .wrongList(let node):
             penalize(
                 node, "the checksums sent for \(ask) have an invalid signature or differ from another peer's")

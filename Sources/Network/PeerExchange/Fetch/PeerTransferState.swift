@@ -14,6 +14,8 @@ package struct PeerTransferState: Sendable {
         case wrongList(NodeID)
         /// The peer's bytes for a piece are confirmed to be wrong.
         case wrongPiece(NodeID, Int)
+        /// The peer fills a link that it shares with farther zones.
+        case fillsLink(NodeID)
     }
 
     package struct Query: Sendable {
@@ -86,6 +88,7 @@ package struct PeerTransferState: Sendable {
 
     /// Returns the effects produced since the last call.
     package mutating func drainEffects() -> [Effect] {
+        if let node = plan.takeLinkFiller() { effects.append(.fillsLink(node)) }
         defer { effects = [] }
         return effects
     }

@@ -71,6 +71,8 @@ package final class SourceMeter: Sendable {
         var remoteZone: Zone?
         /// When a member was last ranked or has last replied.
         var lastUse = GossipTime()
+        /// The time until which a member is taken to fill a link that it shares with farther zones.
+        var fillsLinkUntil = GossipTime()
         var lastTrial: GossipTime?
     }
 
@@ -123,6 +125,11 @@ package final class SourceMeter: Sendable {
             let best = fastest.withLock { $0[zone] }.flatMap { links[$0]?.rate.measurement(now: now)?.rate }
             if rate > best ?? 0 { fastest.withLock { $0[zone] = id } }
         }
+    }
+
+    /// Records that farther zones add nothing to a member, so that the next transfers need not find that out again.
+    package func noteFilledLink(by node: NodeID) {
+        update(.member(node)) { $0.fillsLinkUntil = $1 + .seconds(60) }
     }
 
     /// Forgets the members that have not been used for as long as a measurement lasts.
@@ -181,9 +188,11 @@ package final class SourceMeter: Sendable {
             return link.remoteZone.flatMap { zone in fastest.withLock { $0[zone] } }
                 .flatMap { links[$0]?.rate.measurement(now: now)?.rate }
         }
-        return SourceEstimate(
+        var estimate = SourceEstimate(
             id, member.isNeighbor ? .neighbor : .otherZone, roundTrip: member.roundTrip, rate: rate,
             place: member.place, isDemoted: member.isDemoted)
+        estimate.fillsLink = links.withLock { $0[id].map { now < $0.fillsLinkUntil } ?? false }
+        return estimate
     }
 
     package func estimate(ofServer name: String, _ kind: SourceEstimate.Kind) -> SourceEstimate {
