@@ -32,6 +32,8 @@ struct ClusterDrawing {
         let grouped =
             map.isGrouped
             ? " Zones and nodes with less traffic are grouped; the table of nodes lists them all." : ""
+        let isParentMember = map.others.contains { $0.title == "parent" && $0.rows.first?.name == "cluster" }
+        let twice = isParentMember ? " The parent is a member, so its bytes also appear in its zone." : ""
         return """
             <div class="halves"><svg class="cluster" width="100%" height="\(height)" role="img" \
             aria-label="The cluster as this node sees it" aria-describedby="cluster-text">\
@@ -43,7 +45,7 @@ struct ClusterDrawing {
             <div><p><span class="key line"></span>received by this node<br><span class="key out"></span>sent by this node</p>
             <p class="soft">The bar on the left is this node. A wider arrow means more content since its start. Times are \
             round trips, or a server's response time.</p>
-            <p class="soft">The drawing shows only what this node has observed, and no transfers between other nodes.\(grouped)</p></div></div>
+            <p class="soft">The drawing shows only what this node has observed, and no transfers between other nodes.\(twice)\(grouped)</p></div></div>
             """
     }
 
