@@ -56,6 +56,8 @@ struct SimulatedPath {
     private var random: UInt64
     private var nextReading = 0.0
     private var lastLoss = 0.0
+    private var lastReverseLoss = 0.0
+    private var queues = (forward: 0.0, reverse: 0.0)
     /// The congestion windows of the transfer's own connections.
     private var limits: [OrdinaryTransfer]
     /// Measurements on their way, with the times of their arrival.
@@ -92,16 +94,20 @@ struct SimulatedPath {
         var result = Result()
         while now < end {
             now += step
-            let reverse = max(0, (opposite?.window ?? 0) / 125_000 - base)
             let (own, other) = (isRunning ? shares.reduce(0, +) : 0, competing?.window ?? 0)
-            let forward = max(foreignDelay, (own + other) / capacity - base - reverse)
+            let (forward, reverse) = advanceQueues(
+                by: step, forward: (own + other) / capacity, reverse: (opposite?.window ?? 0) / 125_000)
             let roundTrip = base + reverse + forward
             let hasLoss = forward > buffer && now - lastLoss > roundTrip
             if hasLoss { lastLoss = now }
             if hasLoss || forward <= buffer {
                 competing?.advance(by: step, roundTrip: roundTrip, overflows: hasLoss)
             }
-            opposite?.advance(by: step, roundTrip: roundTrip, overflows: reverse > buffer)
+            let hasReverseLoss = reverse > buffer && now - lastReverseLoss > roundTrip
+            if hasReverseLoss { lastReverseLoss = now }
+            if hasReverseLoss || reverse <= buffer {
+                opposite?.advance(by: step, roundTrip: roundTrip, overflows: hasReverseLoss)
+            }
             result.use += step * own / roundTrip / capacity / seconds
             result.competingUse += step * other / roundTrip / capacity / seconds
             result.meanDelay += step * forward / seconds
@@ -128,6 +134,18 @@ struct SimulatedPath {
             }
         }
         return result
+    }
+
+    /// Lets each queue grow while more arrives than leaves. The arguments are the times that the windows take to send.
+    private mutating func advanceQueues(by step: Double, forward: Double, reverse: Double) -> (Double, Double)
+    {
+        let roundTrip = base + queues.forward + queues.reverse
+        func advanced(_ queue: Double, _ window: Double) -> Double {
+            let excess = window - roundTrip
+            return max(0, queue + excess * min(1, 2 * step / roundTrip))
+        }
+        queues = (max(foreignDelay, advanced(queues.forward, forward)), advanced(queues.reverse, reverse))
+        return queues
     }
 
     /// Delivers the readings that are due, and returns whether it has begun another.

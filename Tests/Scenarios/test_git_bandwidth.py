@@ -31,13 +31,13 @@ class GitServer(LocalGitServer):
 
 def peak_rate(link, work, seconds=2):
     """Returns the result of `work`, and the most bytes per second that came down the link in any `seconds` meanwhile."""
-    samples = [(time.monotonic(), link.received)]
+    samples = []
     with ThreadPoolExecutor(1) as pool:
         result = pool.submit(work)
         while not result.done():
             time.sleep(0.05)
-            samples.append((time.monotonic(), link.received))
-    peak = max(last - first for start, first in samples for end, last in samples if 0 <= end - start <= seconds)
+            samples.append((time.monotonic(), link.received, time.monotonic()))
+    peak = max(last - first for start, first, _ in samples for _, last, end in samples if end - start <= seconds)
     return result.result(), peak / seconds
 
 

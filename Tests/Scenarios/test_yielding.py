@@ -55,9 +55,11 @@ class SendingScenario(ZoneScenario):
         """Starts a pull at the office from the shop, whose routers buffer 300 ms. Returns its future."""
         lab = self.lab()
         self.site = lab.site("shop", round_trip=0.02)
-        self.shop, self.office = lab.cluster(lab.node("shop", self.site), lab.node("office", lab.site("office"), program))
+        [self.shop] = lab.cluster(lab.node("shop", self.site))
         image = lab.upstream.publish("app:1", random.Random(1).randbytes(size))
         self.shop.pull("app:1")
+        # A node that joins learns at once what its peers have.
+        [self.office] = lab.join(lab.node("office", lab.site("office"), program))
         lab.upstream.cut()
         self.site.link.shape(8e6, self.UPLINK, queue=0.3)
         pool = ThreadPoolExecutor(1)

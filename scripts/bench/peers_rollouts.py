@@ -44,9 +44,10 @@ def measure_sending(run: Run) -> None:
     traffic, uplink = run.helpers("other_traffic"), 4 * MBIT
     with ThreadPoolExecutor(2) as pool, run.lab() as lab:
         site = lab.site("shop", round_trip=0.02)
-        shop, office = lab.cluster(lab.node("shop", site), lab.node("office", lab.site("office")))
+        [shop] = lab.cluster(lab.node("shop", site))
         image = lab.upstream.publish("app:1", os.urandom(15 * MB))
         shop.pull("app:1")
+        [office] = lab.join(lab.node("office", lab.site("office")))
         lab.upstream.cut()
         site.link.shape(8 * MBIT, uplink, queue=0.3)
         before = site.link.sent

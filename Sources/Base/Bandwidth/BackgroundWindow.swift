@@ -91,6 +91,7 @@ package struct BackgroundWindow: Sendable {
     /// When the link was last seen without a queue.
     private var lastEmpty: Double
     private var oneWay: OneWayDelay?
+    /// The readings since other traffic has appeared.
     private var readings = 0
     /// Whether the window has yet to make up for a delay that has turned out to be in the reverse direction.
     private var isRecovering = false
@@ -140,7 +141,7 @@ package struct BackgroundWindow: Sendable {
     /// Records a reading of the remote clock.
     package mutating func record(_ reading: OneWayDelay.Reading, now: Double) {
         let hadReverseQueue = hasReverseQueue
-        var oneWay = self.oneWay ?? OneWayDelay(reading, now: now)
+        var oneWay = self.oneWay ?? OneWayDelay(base: reading)
         oneWay.record(reading, now: now)
         readings += 1
         self.oneWay = oneWay
@@ -220,16 +221,23 @@ package struct BackgroundWindow: Sendable {
         guard delay <= target else {
             // The first round includes the wait for the response.
             guard rates.count > 1 else { return }
-            window = max(min(window, fitting), policy.minimumShare * bestRate * round.roundTrip)
+            // The acknowledgments of a reverse transfer wait in this direction's queue, which empties the reverse queue.
+            // That one fills again as this one shrinks, so the round trip stays longer than `fitting` assumes.
+            let gentle = hasReverseQueue ? 0.9 * min(window, rate * round.roundTrip) : 0
+            window = max(min(window, fitting), gentle, policy.minimumShare * bestRate * round.roundTrip)
             phase = .steady
             return
         }
         if isRecovering, roundsWithoutQueue > 0 {
-            window = max(window, min(2 * window, 4 * fitting), bestRate * emptyRoundTrip)
+            window = max(window, min(2 * window, 2 * fitting), bestRate * emptyRoundTrip)
         }
         // Only a link that stays free of a queue gets fast growth, and room to recover from losses.
-        if roundsWithoutQueue > 4 { window = max(window, min(1.25 * window, 4 * fitting)) }
-        window = max(window, rate * (emptyRoundTrip + 1.5 * target))
+        if roundsWithoutQueue > 4 {
+            window = max(window, min((hasReverseQueue ? 1.1 : 1.25) * window, 4 * fitting))
+        }
+        // The one-way delay reveals a new queue late, so the window approaches the known capacity slowly.
+        let isCautious = hasReverseQueue && rate > 0.9 * bestRate
+        window = max(window, rate * (emptyRoundTrip + (isCautious ? 0.5 : 1.5) * target))
     }
 
     /// Looks for a delay that shrinking the window does not remove, or that costs rate.
@@ -239,7 +247,10 @@ package struct BackgroundWindow: Sendable {
         // The queue that the start has left behind shrinks.
         foreignRounds = isForeign && excess > 0.9 * previousExcess ? foreignRounds + 1 : 0
         previousExcess = excess
-        if foreignRounds >= 3 { lastForeignDelay = now }
+        // The first reading may cost a handshake.
+        guard foreignRounds >= (oneWay == nil ? 3 : 1) else { return }
+        if now - lastForeignDelay > 5 { readings = 0 }
+        lastForeignDelay = now
     }
 
     private mutating func beginDrain() {

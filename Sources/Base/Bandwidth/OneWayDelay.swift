@@ -16,13 +16,14 @@ package struct OneWayDelay: Sendable {
 
     /// The lowest times, which stand for empty queues.
     private(set) var base: Reading
-    /// The lower of the last two readings, because a lost packet or a busy CPU delays a single one.
-    private var current: Reading
-    private var last: (reading: Reading, time: Double)
+    /// The time in the queue of the transfer's direction. It is the lowest of several readings, because
+    /// acknowledgments that leave a reverse queue together cause bursts, and a busy CPU delays some readings.
+    private(set) var forwardQueue = 0.0
+    private var recent: [(reading: Reading, time: Double)] = []
     /// A recent peak of the reverse time.
     private var peak: (reverse: Double, time: Double)?
 
-    init(_ reading: Reading, now: Double) { (base, current, last) = (reading, reading, (reading, now)) }
+    init(base: Reading) { self.base = base }
 
     /// The round trip with empty queues. The offset between the clocks cancels out.
     var baseRoundTrip: Double { max(0, base.forward + base.reverse) }
@@ -33,17 +34,17 @@ package struct OneWayDelay: Sendable {
 
     mutating func record(_ reading: Reading, now: Double) {
         base = base.lowest(with: reading)
-        current = isCurrent(now: now) ? reading.lowest(with: last.reading) : reading
-        last = (reading, now)
-        if let peak, peak.reverse > current.reverse, now - peak.time < 20 { return }
-        peak = (current.reverse, now)
+        // A lost packet delays a single reading.
+        let reverse = min(reading.reverse, recent.last?.reading.reverse ?? .infinity)
+        if peak.map({ reverse >= $0.reverse || now - $0.time > 20 }) ?? true { peak = (reverse, now) }
+        recent = recent.suffix(31).filter { now - $0.time < 5 } + [(reading, now)]
+        let roundTrip = reading.forward + reading.reverse
+        while recent.count > 4, now - recent[0].time > roundTrip { recent.removeFirst() }
+        forwardQueue = max(0, recent.reduce(reading.forward) { min($0, $1.reading.forward) } - base.forward)
     }
 
-    func isCurrent(now: Double) -> Bool { now - last.time < 5 }
-
-    /// The time in the queue of the transfer's direction.
-    var forwardQueue: Double { max(0, current.forward - base.forward) }
+    func isCurrent(now: Double) -> Bool { recent.last.map { now - $0.time < 5 } ?? false }
 
     /// Takes `forward` as the time with an empty queue, although it may exceed earlier ones.
-    mutating func rebase(forward: Double) { base.forward = forward }
+    mutating func rebase(forward: Double) { (base.forward, forwardQueue) = (forward, 0) }
 }

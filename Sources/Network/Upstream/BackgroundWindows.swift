@@ -82,6 +82,8 @@ final class BackgroundWindows: Sendable {
             } else {
                 try? await Task.sleep(for: .seconds(5))
             }
+            // A request that follows a response at once would keep its place in the bursts of the transfer.
+            try? await Task.sleep(for: .seconds(Double.random(in: 0...0.5) * min(received - sent, 1)))
             // The interval shrinks as soon as other traffic appears.
             while !Task.isCancelled {
                 let interval: Double? = state.withLock { state in
