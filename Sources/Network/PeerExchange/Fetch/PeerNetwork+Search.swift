@@ -79,11 +79,8 @@ extension PeerNetwork {
     private func rank(_ request: ContentRequest, _ search: SourceSearch, for size: Int64) async
         -> [SourceEstimate]
     {
-        let suppliers = suppliers(of: request)
-        let holders = await gossip.standings(ofHolders: id(of: request)).filter {
-            suppliers?.contains($0.node) ?? true && !search.children.contains($0.node)
-        }
-        return meter.ranking.rank(holders.map(meter.estimate(of:)) + search.servers, for: size)
+        let holders = await holders(of: request).filter { $0.id.node.map(search.children.contains) != true }
+        return meter.ranking.rank(holders + search.servers, for: size)
     }
 
     private struct SearchResult<Value: Sendable> {
