@@ -134,6 +134,15 @@ struct ChunkExchangeTests {
         #expect(exchange.calls.count > 3)
     }
 
+    @Test(.timeLimit(.minutes(5))) func aListThatAnnouncesNoPartIsAnError() async throws {
+        let sender = try ChunkCheck.sender(of: ChunkCheck.target)
+        let exchange = try await ChunkCheck.receive(ChunkCheck.target, bases: []) {
+            // The status, the flags and the count of parts.
+            [0, 0, 0] + (try await sender.reply(to: $0, effort: .normal, within: .seconds(600))).dropFirst(3)
+        }
+        #expect(exchange.error as? WireError == .malformed("a list does not count its own part"))
+    }
+
     @Test func aHolderOfOtherBytesIsNoticed() async throws {
         let liar = ChunkSender(
             Digest(of: ChunkCheck.target), MemoryBlobSource(ChunkCheck.target.reversed()),

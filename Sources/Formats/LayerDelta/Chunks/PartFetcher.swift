@@ -60,6 +60,7 @@ final class PartFetcher: Sendable {
         let groupWidth = usesFullHashes ? 8 : 5
         var reply = try await ask(.groups(width: groupWidth), part, &spent)
         let list = try PartList(width: groupWidth, from: &reply)
+        guard part < list.partCount else { throw WireError.malformed("a list does not count its own part") }
         guard !list.isOpaque else { throw DeltaError.noSaving }
         extent.update {
             if !$0.isComplete, list.isComplete || list.partCount > $0.count {
