@@ -144,6 +144,8 @@ package struct BackgroundWindow: Sendable {
         var oneWay = self.oneWay ?? OneWayDelay(base: reading)
         oneWay.record(reading, now: now)
         readings += 1
+        // A delay that is older than the readings may be in either direction, until it changes.
+        if self.oneWay == nil, now - lastForeignDelay < 5 { isRecovering = true }
         self.oneWay = oneWay
         guard hasReverseQueue else { return }
         base = min(base, oneWay.baseRoundTrip)
@@ -186,9 +188,10 @@ package struct BackgroundWindow: Sendable {
 
     private func delay(at roundTrip: Double, now: Double) -> Double {
         let excess = roundTrip - base
-        guard hasReverseQueue, let oneWay, oneWay.isCurrent(now: now) else { return excess }
-        // The queue of a TCP transfer is several times as long as its variable part.
-        return min(excess, max(oneWay.forwardQueue, excess - 8 * oneWay.reverseQueue))
+        guard hasReverseQueue || isRecovering, let oneWay, oneWay.isCurrent(now: now) else { return excess }
+        // The readings lag, but what exceeds the longest reverse queue must be in this direction.
+        let unexplained = roundTrip - oneWay.baseRoundTrip - oneWay.reverseQueue
+        return min(excess, max(0.67 * oneWay.forwardQueue, unexplained))
     }
 
     private var hasReverseQueue: Bool { oneWay?.reverseQueue ?? 0 > policy.target / 2 }
@@ -217,7 +220,7 @@ package struct BackgroundWindow: Sendable {
         let fitting = rate * (emptyRoundTrip + target)
         roundsWithoutQueue = delay < target / 3 ? roundsWithoutQueue + 1 : 0
         if roundsWithoutQueue > 0 { lastEmpty = now }
-        if oneWay?.forwardQueue ?? 0 > target { isRecovering = false }
+        if delay > target, oneWay?.isCurrent(now: now) == true { isRecovering = false }
         guard delay <= target else {
             // The first round includes the wait for the response.
             guard rates.count > 1 else { return }
@@ -229,7 +232,7 @@ package struct BackgroundWindow: Sendable {
             return
         }
         if isRecovering, roundsWithoutQueue > 0 {
-            window = max(window, min(2 * window, 2 * fitting), bestRate * emptyRoundTrip)
+            window = max(window, min(2 * window, 1.6 * fitting), bestRate * emptyRoundTrip)
         }
         // Only a link that stays free of a queue gets fast growth, and room to recover from losses.
         if roundsWithoutQueue > 4 {
@@ -243,9 +246,12 @@ package struct BackgroundWindow: Sendable {
     /// Looks for a delay that shrinking the window does not remove, or that costs rate.
     private mutating func noteForeignDelay(rate: Double, now: Double) {
         let excess = round.roundTrip - base
-        let isForeign = excess > 2 * policy.target || excess > policy.target && rate < 0.8 * bestRate
+        // A long base may include a reverse queue, whose bursts lengthen most round trips but not the shortest.
+        let isForeign =
+            excess > 2 * policy.target || excess > policy.target && rate < 0.8 * bestRate
+            || base > 0.15 && roundTrip - base > policy.target && now - start < 5
         // The queue that the start has left behind shrinks.
-        foreignRounds = isForeign && excess > 0.9 * previousExcess ? foreignRounds + 1 : 0
+        foreignRounds = isForeign && excess > 0.9 * previousExcess - 0.1 * base ? foreignRounds + 1 : 0
         previousExcess = excess
         // The first reading may cost a handshake.
         guard foreignRounds >= (oneWay == nil ? 3 : 1) else { return }
@@ -286,6 +292,7 @@ package struct BackgroundWindow: Sendable {
         guard interval != lastDrain else { return }
         lastDrain = interval
         bestRate *= 0.9
+        if hasReverseQueue, now - lastEmpty < Self.drainInterval / 2 { return }
         if roundsWithoutQueue == 0, case .steady = phase { beginDrain() }
     }
 }
