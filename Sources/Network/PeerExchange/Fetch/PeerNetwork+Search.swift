@@ -1,5 +1,6 @@
 package import FetchPlanning
 package import Gossip
+internal import Logging
 internal import Support
 internal import Synchronization
 
@@ -146,6 +147,14 @@ extension PeerNetwork {
                     let place = await cluster.wait()
                     result.fetchers = await fetchers(at: place, pace: cluster.request.pace, ranked, search)
                     result.position = place.position ?? 0
+                    logger.debug(
+                        "asked the cluster's owner about \(request)",
+                        metadata: [
+                            "position": "\(place.position.map(String.init) ?? "none")",
+                            "hops_ahead": "\(place.ahead.map(\.distance.hops))",
+                            "on_path": "\(place.onPath.count)",
+                            "usable": "\(result.fetchers.count)",
+                        ])
                 }
                 event = .zones(result.fetchers)
             case .wait(let pause):
