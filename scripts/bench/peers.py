@@ -19,6 +19,7 @@ MODULES = [
     "peers_sources",
     "peers_rollouts",
     "peers_chunks",
+    "peers_swarm",
 ]
 
 

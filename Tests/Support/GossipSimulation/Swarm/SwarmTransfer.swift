@@ -61,7 +61,10 @@ final class SwarmTransfer {
             guard isRunning else { return }
             switch result {
             case .success(let report?):
+                let before = progress
                 note(report, of: peer)
+                // Otherwise the next tick is soon enough.
+                if progress > before { advance() }
                 var pause: Duration = network.now - began < .milliseconds(2) ? .milliseconds(5) : .zero
                 if wantsList {
                     listMayContinue = (report.list?.count ?? 0) - read >= PieceList.partLimit / 2
@@ -72,7 +75,6 @@ final class SwarmTransfer {
             case .failure where failures == 0: follow(peer, knownBytes: knownBytes, failures: 1)
             case .success(nil), .failure: lose(peer)
             }
-            advance()
         }
     }
 
@@ -101,13 +103,15 @@ final class SwarmTransfer {
         guard isRunning else { return }
         let now = network.now
         if plan.isWaiting { progress = now }
-        isSupplied = !fed.isEmpty || plan.isWaiting || plan.hasOpen
+        let hasWork = plan.isWaiting || plan.hasOpen
+        isSupplied = !fed.isEmpty || hasWork
         let limit = !isSupplied ? timeout.orphaned : fed.isEmpty ? timeout.growth : timeout.feeding
         isRunning = node.isOn && !plan.isDone && now - progress <= limit
         guard isRunning else {
             if node.isOn, !plan.isDone { node.transferEnded(gained: node.present.count > before) }
             return
         }
+        guard hasWork else { return }
         for request in plan.requests(reader: node.present.end(from: 0), now: now, rng: &node.swarm.random) {
             fetch(request)
         }
