@@ -17,9 +17,13 @@ package struct ReserveSource: Sendable {
 
     /// Takes the ranges that the source has now, and returns those that may be requested.
     package mutating func delayed(_ ranges: [Range<Int64>], now: GossipTime) -> [Range<Int64>] {
-        if next.map({ now - $0.since >= Self.delay }) ?? true {
-            (shown, next) = (next?.ranges ?? [], (ranges, now))
+        if let next {
+            // On a slow LAN, each hop from a reserve to a regular source takes up to the time between two pieces.
+            let growth = ranges.reduce(0) { $0 + $1.count } - next.ranges.reduce(0) { $0 + $1.count }
+            let delay = growth >= 4 * FetchPlan.pieceLength ? Self.delay : .seconds(2)
+            guard now - next.since >= delay else { return shown }
         }
+        (shown, next) = (next?.ranges ?? [], (ranges, now))
         return shown
     }
 }

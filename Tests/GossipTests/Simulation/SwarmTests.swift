@@ -15,6 +15,13 @@ import Testing
         #expect(outcome.upstreamCopies == 1 && outcome.busiestCopies < 3, "\(outcome)")
     }
 
+    @Test func reservesStayIdleOnSlowLAN() {
+        var settings = settings(nodes: 8, size: 30_000_000, wan: 20e6)
+        settings.lan = 50e6
+        let outcome = Swarm.run(settings)
+        #expect(outcome.seconds <= 1.25 * outcome.bound && outcome.busiestCopies < 3, "\(outcome)")
+    }
+
     @Test func distantFollowersWaitForSlowWANLink() {
         var settings = settings(nodes: 24, size: 4_000_000, wan: 4e6)
         settings.firstByte = .seconds(5)
