@@ -125,6 +125,10 @@ struct FetchRound {
         return plan.peers.indices.compactMap { peer in
             guard plan.peers[peer].isUsable(now: now) else { return nil }
             let isRemote = plan.peers[peer].isRemote
+            // Parts of a small body would cost a fast neighbor more than the whole costs a slow one.
+            if !isRemote, plan.size <= 128 << 10, rates[peer] >= 1_000_000, plan.peers[peer].pending.isEmpty {
+                return Candidate(peer: peer, window: plan.size, part: plan.size)
+            }
             let isFarther = isRemote && nearest.map { $0 != peer && rates[$0] * 3 >= rates[peer] } ?? false
             let (window, part) = plan.peers[peer].window(
                 share: share, isFarther: isFarther, isAlone: plan.peers.count == 1)

@@ -35,7 +35,7 @@ package struct RateEstimate: Sendable {
     /// How long a measurement is used. After that, a source that was slow is tried again.
     package static let lifetime = Duration.seconds(600)
     /// A sample of this many bytes counts however short it is. It exceeds the usual burst of a traffic shaper.
-    private static let largeSample: Int64 = 192 << 10
+    private static let largeSample: Int64 = 128 << 10
     /// A sample of this many bytes counts if it has lasted for `longSample` and four round trips.
     private static let smallSample: Int64 = 32 << 10
     private static let longSample = Duration.milliseconds(250)

@@ -38,7 +38,7 @@ struct HedgedSearch<Answer: Sendable> {
             var alive: Set<Int> = []
             var asksNext = true
             // Most searches have ended by then.
-            if ping != nil { group.addTask { await Self.event(.slowStart, after: .milliseconds(5)) } }
+            if ping != nil { group.addTask { await Self.event(.slowStart, after: .milliseconds(10)) } }
             while answered < nodes.count, !Task.isCancelled {
                 if asksNext, asked < nodes.count {
                     let (position, delay) = (

@@ -41,7 +41,7 @@ extension PeerNetwork {
         }
         let search = HedgedSearch(
             members: Array(members.prefix(SourceSelection.askedLimit)),
-            grace: isCostly ? Self.answerWithin : .milliseconds(wantsBytes ? 50 : 15),
+            grace: isCostly ? Self.answerWithin : .milliseconds(wantsBytes ? 50 : 20),
             ping: wantsBytes ? nil : ping
         ) { await self.find(request, at: $0, wantsBytes: wantsBytes) }
         let result: SearchTarget<Value>? = await search.first { answer, node in
