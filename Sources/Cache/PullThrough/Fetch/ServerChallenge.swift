@@ -54,11 +54,14 @@ struct ServerChallenge: Sendable {
             let rate = lag > 0 ? Double(bytes - initial + lag) / elapsed : pace.rate
             guard let observed = observed(rate) else { continue }
             let missing = (size - bytes) * sharers
+            // A site on the path to the upstream is slower than the upstream only if its node is at fault.
+            let mayTry =
+                following?.sharesLinks != true || elapsed > 5 && observed.presumedSeconds(for: missing) > 120
             for (source, kind) in servers where !lacking.contains(.server(source.name)) {
                 var server = meter.estimate(ofServer: source.name, kind)
                 let isFaster = meter.ranking.outpaces(server, observed, for: missing)
                 // A bucket may lack the body, however fast it is.
-                if isFaster ? kind == .bucket : isWorthTrying(server, against: observed, missing) {
+                if isFaster ? kind == .bucket : mayTry && isWorthTrying(server, against: observed, missing) {
                     guard await measure(source, missing: size - bytes) else {
                         lacking.insert(server.id)
                         continue
@@ -94,7 +97,7 @@ struct ServerChallenge: Sendable {
     private func isWorthTrying(_ server: SourceEstimate, against peers: SourceEstimate, _ missing: Int64)
         -> Bool
     {
-        server.rate == nil && following?.sharesLinks != true && download.layer?.savesBytes != true
+        server.rate == nil && download.layer?.savesBytes != true
             && peers.presumedSeconds(for: missing) >= Self.worthTrying && meter.beginTrial(of: server.id)
     }
 

@@ -30,7 +30,7 @@ package final class PeerNetwork: Sendable {
         (self.meter, self.revocations) = (meter, revocations)
         (self.gossip, self.caller, self.pieceLists) = (gossip, caller, pieceLists)
         (self.counters, self.logger) = (counters, logger)
-        leases = ClusterLeases(gossip: gossip, caller: caller, meter: meter)
+        leases = ClusterLeases(gossip: gossip, caller: caller) { meter.isLinkMetered }
         services.handle(.leases) { [owner = leases.owner] in await owner.answer($0, from: $1) }
     }
 

@@ -115,6 +115,10 @@ package final class PeerTransfer: Sendable {
         self.caller = caller
         self.pieceLists = pieceLists
         self.cluster = cluster
+        var timeout = timeout
+        // A peer that follows another zone shows nothing until a piece has passed all zones ahead of it. If those
+        // stall, it changes its source itself.
+        if found.isFed, case .peers = found.metadata.origin { timeout.feeding *= 8 }
         self.timeout = timeout
         self.observe = observe
         self.penalize = penalize

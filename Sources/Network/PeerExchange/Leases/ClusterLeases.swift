@@ -44,8 +44,8 @@ final class ClusterLeases: Sendable {
     private let caller: any PeerCaller
     private let state = Mutex(State())
 
-    init(gossip: GossipService, caller: any PeerCaller, meter: SourceMeter) {
-        (self.gossip, self.caller, owner) = (gossip, caller, QueueOwner(meter: meter))
+    init(gossip: GossipService, caller: any PeerCaller, isMetered: @escaping @Sendable () -> Bool) {
+        (self.gossip, self.caller, owner) = (gossip, caller, QueueOwner(isMetered: isMetered))
     }
 
     /// Claims a place in the queue of a body. Returns nil if that is not worth its cost.

@@ -14,12 +14,12 @@ final class QueueOwner: Sendable {
     private let start = ContinuousClock.now
     private let bodies = Mutex(ExpiringCache<InventoryID, Body>(limit: 4096))
 
-    private let meter: SourceMeter
+    private let isMetered: @Sendable () -> Bool
 
-    init(meter: SourceMeter) { self.meter = meter }
+    init(isMetered: @escaping @Sendable () -> Bool) { self.isMetered = isMetered }
 
     /// A metered link should not pay for the claims of other zones.
-    var isWilling: Bool { !meter.isLinkMetered }
+    var isWilling: Bool { !isMetered() }
 
     private var now: GossipTime { GossipTime() + (ContinuousClock.now - start) }
 
