@@ -143,11 +143,14 @@ extension Transfer {
         // No source can continue a body without a digest, so a small one is passed on only once it is complete.
         let isWithheld = request.expected == nil && total ?? .max <= UnstoredContent.wholeLimit
         var (offset, received) = (start, ByteBuffer())
+        var senders: Set<String> = []
         do {
             while let bytes = try await reader.next() {
                 received.writeBytes(bytes)
+                // The bytes are not checked against the piece list, so its signer answers only for its own.
+                senders.insert(reader.sender.map { PeerName($0).description } ?? trafficSource.text)
                 if isWithheld, offset + Int64(received.readableBytes) != total { continue }
-                download.contributors.add(trafficSource.text)
+                for sender in senders.sorted() { download.contributors.add(sender) }
                 try await pass(received, at: offset)
                 (offset, received) = (offset + Int64(received.readableBytes), ByteBuffer())
             }

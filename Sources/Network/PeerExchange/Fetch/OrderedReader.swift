@@ -1,30 +1,49 @@
-internal import Gossip
+package import Gossip
 internal import Support
 
 /// Reads a body from peers one piece after another, at the pace of its caller. The pieces are not verified, so
 /// the caller must verify the whole body.
 package struct OrderedReader: Sendable {
+    /// The bytes with which peers are compared. They exceed the usual burst of a traffic shaper.
+    private static let trialSize: Int64 = 128 << 10
+
     private let ask: ContentRequest
     private let transfer: TransferKey
     private var unread: Range<Int64>
-    /// The peers that have not failed yet, nearest first.
+    /// The peers that have not failed yet, the soonest first.
     private var nodes: ArraySlice<NodeID>
     private let caller: any PeerCaller
     private let timeout: PeerTransfer.Timeouts
+    private var needsTrial: Bool
 
+    /// - Parameter isOrderKnown: whether to read from the first peer without comparing it with the others.
     init(
         _ ask: ContentRequest, _ transfer: TransferKey, range: Range<Int64>, nodes: [NodeID],
-        caller: any PeerCaller, timeout: PeerTransfer.Timeouts
+        isOrderKnown: Bool, caller: any PeerCaller, timeout: PeerTransfer.Timeouts
     ) {
+        needsTrial = !isOrderKnown && nodes.count > 1 && range.count > 2 * Self.trialSize
         (self.ask, self.transfer, unread, self.nodes) = (ask, transfer, range, nodes[...])
         (self.caller, self.timeout) = (caller, timeout)
     }
+
+    /// The peer that has sent the last bytes.
+    package var sender: NodeID? { nodes.first }
 
     /// Returns the bytes up to the end of the next piece, or nil at the end of the body.
     package mutating func next() async throws(PeerTransferFailure) -> [UInt8]? {
         guard !unread.isEmpty else { return nil }
         let piece = Int(unread.lowerBound / PeerExchange.pieceLength)
         let range = PieceList.range(of: piece, size: unread.upperBound).clamped(to: unread)
+        if needsTrial {
+            needsTrial = false
+            if let (node, bytes) = await race(
+                for: range.lowerBound..<min(range.upperBound, range.lowerBound + Self.trialSize))
+            {
+                nodes = [node] + nodes.filter { $0 != node }
+                unread = range.lowerBound + Int64(bytes.count)..<unread.upperBound
+                return bytes
+            }
+        }
         while let node = nodes.first {
             if let bytes = await read(range, at: node) {
                 unread = range.upperBound..<unread.upperBound
@@ -33,6 +52,26 @@ package struct OrderedReader: Sendable {
             nodes.removeFirst()
         }
         throw .nobodyLeft("none sent the bytes at offset \(range.lowerBound)")
+    }
+
+    /// Requests a range from all peers, and returns the first response.
+    private func race(for range: Range<Int64>) async -> (NodeID, [UInt8])? {
+        await withTaskGroup(of: (NodeID, PeerReply?).self) { group in
+            defer { group.cancelAll() }
+            for node in nodes {
+                group.addTask {
+                    (
+                        node,
+                        try? await caller.part(
+                            range, of: ask, transfer, from: node, within: .piece(timeout.piece))
+                    )
+                }
+            }
+            for await case (let node, .ok(let bytes)?) in group where bytes.count == range.count {
+                return (node, bytes)
+            }
+            return nil
+        }
     }
 
     /// Waits for the range while the peer's own download of the body makes progress.

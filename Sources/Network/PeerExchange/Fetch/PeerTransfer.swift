@@ -161,8 +161,12 @@ package final class PeerTransfer: Sendable {
     package func orderedReader(from offset: Int64) -> OrderedReader {
         var nodes = holders.ranked.prefix(4).compactMap(\.id.node)
         if let first = starters.first?.id.node, !nodes.contains(first) { nodes.append(first) }
+        let isOrderKnown = holders.ranked.first.map {
+            $0.rate ?? 0 >= 12_500_000 || $0.kind != .neighbor && holders.ranking.savesBytes
+        }
         return OrderedReader(
             ask, transfer, range: offset..<max(offset, size), nodes: nodes,
+            isOrderKnown: isOrderKnown ?? true,
             caller: caller,
             timeout: timeout)
     }
