@@ -158,11 +158,13 @@ actor LayerFetch: LayerTransfer {
             if mayPace && isOpen || areUnlikely && (supply != nil || found.bases.isEmpty) {
                 // Plain bytes begin at once.
                 handle(.pace(size: target.size, hasOnlyUnlikelyBases: true))
-                guard !isOpen, let rate, rate < link.slowRate else { return }
+                guard !isOpen, supply != nil, rate ?? 0 < link.slowRate else { return }
                 handle(.wantDelta)
                 // On a slow link, those that arrive during the choice could be most of the transfer.
                 guard hasLikelyBase else { return }
-                try? await wait(within: link.allowance(for: target.size, isSlow: true)) { !$0.isDoubtful }
+                try? await wait(within: link.allowance(for: target.size, isSlow: rate != nil)) {
+                    !$0.isDoubtful
+                }
                 handle(.waitedForBases)
             } else if mayPace, await channel.needsPacing(found.probe, over: link, knownRate: rate) {
                 handle(.pace(size: target.size, hasOnlyUnlikelyBases: areUnlikely))

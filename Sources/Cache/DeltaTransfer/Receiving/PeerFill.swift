@@ -59,7 +59,7 @@ struct PeerFill {
         repeat {
             let received = supply.received()
             pace.observe(received, now: supply.meter.now)
-            if let rate = pace.rate ?? neighbor.rate, rate < Pacer.slowRate,
+            if let rate = pace.rate ?? supply.meter.measurement(of: neighbor.id)?.rate, rate < Pacer.slowRate,
                 Double(supply.size - received) > 2 * rate, fetch.context.isClientWaiting
             {
                 return rate

@@ -151,7 +151,6 @@ package final class Download: Sendable {
         } catch {
             await fail(FetchFailure(error))
         }
-        if let reduction = layer?.reduction { changeChoice { $0.reduction = reduction } }
         await layer?.end()
     }
 

@@ -86,6 +86,7 @@ extension Transfer {
     /// Verifies the body, releases its last bytes to the readers, then publishes it.
     mutating func finish(_ size: Int64) async throws {
         relinquish()
+        if let reduction = download.layer?.reduction { download.changeChoice { $0.reduction = reduction } }
         guard relay == nil, let ingest else { return try await finishRelay(size) }
         ingest.markEnd(at: size)
         let digest = try await seal(ingest)
