@@ -73,6 +73,18 @@ class Limits(SlowShop):
         self.office.pull(f"app@{image.digest}")
         self.assertNotIn("failed to fetch", self.office.log)
 
+    def test_shop_continues_when_the_upstream_falls_silent(self):
+        self.start(up=4e6)
+        image = self.at_shop("app:1", 2 * SIZE)
+        self.upstream.link.shape(30e6)
+
+        def cut():
+            wait_until(lambda: self.upstream.copies(image) > 1.2, "the office fetches from the upstream")
+            self.upstream.link.cut()
+
+        together(lambda action: action(), [cut, lambda: self.office.pull("app:1")])
+        self.assertEqual(self.office.log.count("it has sent nothing for 2 seconds"), 1)
+
     def test_module_moves_to_the_upstream(self):
         self.start()
         output = io.BytesIO(module_zip("large.test/module"))

@@ -10,6 +10,9 @@ package struct TransferPace: Sendable {
     /// A longer pause between two observations means that this node itself is not running.
     private static let longestPause = Duration.milliseconds(300)
 
+    /// Fewer bytes only keep a client waiting, or end a piece.
+    private static let smallestStep: Int64 = 4096
+
     private let leastSpan: Duration
     /// The times at which the transfer had grown, each with its length.
     private var steps: [(at: GossipTime, bytes: Int64)] = []
@@ -25,7 +28,7 @@ package struct TransferPace: Sendable {
         defer { last = (now, bytes) }
         guard let last else { return }
         if now - last.at > Self.longestPause { steps = [] }
-        guard bytes > max(last.bytes, steps.last?.bytes ?? 0) else { return }
+        guard bytes > last.bytes, bytes >= (steps.last?.bytes ?? 0) + Self.smallestStep else { return }
         steps.append((now, bytes))
         while steps.count > 3, now - steps[1].at > max(Self.memory, leastSpan) { steps.removeFirst() }
     }

@@ -30,6 +30,10 @@ import Testing
         #expect(firstRate { $0 < 2000 ? 0 : 1 << 20 } == nil)
     }
 
+    @Test func bytesThatKeepAClientWaitingAreNoRate() {
+        #expect(firstRate { 32_768 + $0 / 500 * 256 } == nil)
+    }
+
     @Test func slowStartIsNoRate() {
         #expect(firstRate(roundTrip: 300) { (16_384 << ($0 / 300)) - 16_384 } == nil)
     }

@@ -229,6 +229,7 @@ package struct PullPlan: Sendable {
             return isWanted || continuesWithoutReaders(received: offset) ? proceed() : rest()
         case (.read, .filledGap(let present)): return skip(to: present, now)
         case (.compare, .failed(let failure)), (.read, .failed(let failure)):
+            if hasPassedNodes { returnToNodes() }
             sources.failed(failure)
             return choose(now)
         case (.read, .differs): return .giveUp(.contradicted(by: sources.current ?? 0, at: offset))
@@ -273,9 +274,8 @@ package struct PullPlan: Sendable {
             // contiguous prefix.
             if body.isDigestNamed, sources.current == nil, isRemote { ask.to = ask.from + 1 }
             return .ask(ask)
-        case .wait where hasPassedNodes && mayAskNodes, .giveUp where hasPassedNodes && mayAskNodes:
-            (mayPassNodes, hasPassedNodes, localZoneIsSlow) = (false, false, false)
-            nodeTriesLeft = Self.nodeTries
+        case .wait where mayReturnToNodes, .giveUp where mayReturnToNodes:
+            returnToNodes()
             return .askNodes()
         case .wait(let pause): return waitForSlot(now) ?? .wait(pause)
         case .giveUp(let failure):
@@ -283,6 +283,14 @@ package struct PullPlan: Sendable {
             return waitForSlot(now) ?? .giveUp(backoff.isBusy ? .busy(failure) : .failed(failure))
         }
     }
+
+    private mutating func returnToNodes() {
+        (mayPassNodes, hasPassedNodes, localZoneIsSlow) = (false, false, false)
+        nodeTriesLeft = Self.nodeTries
+    }
+
+    /// Whether peers that were passed over could continue the body.
+    var mayReturnToNodes: Bool { hasPassedNodes && mayAskNodes }
 
     private mutating func waitForSlot(_ now: Instant) -> Step? {
         guard mayAskNodes, !body.isForNobody else { return nil }

@@ -51,7 +51,8 @@ struct ServerChallenge: Sendable {
             pace.observe(bytes, now: meter.now)
             // A followed zone sends a piece at a time, and nothing before its first, so only the average is known.
             let elapsed = max((.now - start) / .seconds(1), 0.001)
-            let rate = lag > 0 ? Double(bytes - initial + lag) / elapsed : pace.rate
+            let rate =
+                lag > 0 ? Double(bytes - initial + lag) / elapsed : pace.rate ?? knownShare(after: elapsed)
             guard let observed = observed(rate) else { continue }
             let missing = (size - bytes) * sharers
             // A site on the path to the upstream is slower than the upstream only if its node is at fault.
@@ -80,6 +81,13 @@ struct ServerChallenge: Sendable {
 
     /// The transfers that may share the link with this one. A server's rate is that of the whole link.
     private var sharers: Int64 { Int64(max(1, download.coordinator.challenges.load(ordering: .relaxed))) }
+
+    /// Returns this transfer's share of the rate that was measured earlier. It decides only at the start, for a body
+    /// whose size was unknown when its sources were ranked.
+    private func knownShare(after seconds: Double) -> Double? {
+        guard download.request.size == nil, seconds < 0.1 else { return nil }
+        return peers.rate.map { $0 / Double(sharers) }
+    }
 
     /// Returns the peers at the rate at which they deliver, or nil if that is unknown or no server may replace them.
     private func observed(_ rate: Double?) -> SourceEstimate? {

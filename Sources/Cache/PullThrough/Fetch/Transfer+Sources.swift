@@ -102,7 +102,7 @@ extension Transfer {
         guard let answer else { return .ended }
         do throws(UpstreamFailure) {
             if pending == nil {
-                pending = try await answer.body.next()
+                pending = try await next(of: answer)
                 if let pending { metered?.received(pending.readableBytes, isPaced: relay != nil) }
             }
             if let pending, offset + Int64(pending.readableBytes) > range.upperBound {
@@ -141,6 +141,25 @@ extension Transfer {
         let lostLease = lease?.isLost ?? false
         if lostLease { lease = nil }
         return .received(end: end, present: present(from: end), lostLease: lostLease)
+    }
+
+    /// Reads from a response. While peers could continue instead, a short silence counts as a failure.
+    private func next(of answer: UpstreamResponse) async throws(UpstreamFailure) -> ByteBuffer? {
+        guard download.state.withLock({ $0.plan.mayReturnToNodes }), download.flow.priority != .ahead,
+            download.layer?.isRebuilding != true
+        else { return try await answer.body.next() }
+        let deadline = ContinuousClock.now + .seconds(2)
+        let watch = Task { [body = answer.body] in
+            try await Task.sleep(until: deadline)
+            body.cancel()
+        }
+        defer { watch.cancel() }
+        do throws(UpstreamFailure) {
+            return try await answer.body.next()
+        } catch {
+            guard .now >= deadline else { throw error }
+            throw .unreachable(upstream: trafficSource.text, reason: "it has sent nothing for 2 seconds")
+        }
     }
 
     /// Returns the end of the contiguous bytes from `offset`, whichever request fetched them.
