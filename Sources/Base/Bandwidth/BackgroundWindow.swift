@@ -16,7 +16,7 @@ package struct BackgroundWindow: Sendable {
         var target: Double
         /// The growth for each delivered byte until a queue appears.
         var startingGrowth: Double
-        /// How long a base must remain unreached before a longer one replaces it.
+        /// How long a varying delay must last before it counts as a part of the base.
         var baseLifetime: Double
         /// The part of its best rate that the transfer keeps.
         var minimumShare: Double
@@ -27,11 +27,11 @@ package struct BackgroundWindow: Sendable {
 
         /// For downloads that no client waits for.
         package static let receiving = Policy(
-            target: 0.04, startingGrowth: 2, baseLifetime: 0, minimumShare: 0, minimumSegments: 2,
+            target: 0.04, startingGrowth: 2, baseLifetime: 180, minimumShare: 0, minimumSegments: 2,
             minimumRate: 1000)
         /// For replies to another zone, for which a client may be waiting.
         package static let sending = Policy(
-            target: 0.025, startingGrowth: 1.25, baseLifetime: 30, minimumShare: 0.125, minimumSegments: 4,
+            target: 0.025, startingGrowth: 1.25, baseLifetime: 60, minimumShare: 0.125, minimumSegments: 4,
             minimumRate: 4000)
     }
 
@@ -113,6 +113,8 @@ package struct BackgroundWindow: Sendable {
     private var foreignRounds = 0
     private var lastForeignDelay = -Double.infinity
     private var previousExcess = 0.0
+    /// The round trip after its last large change, and the time of that change.
+    private var lastChange: (roundTrip: Double, time: Double) = (0, 0)
     private var connections = 1
     private var lastDrain: Int
 
@@ -145,7 +147,7 @@ package struct BackgroundWindow: Sendable {
         oneWay.record(reading, now: now)
         readings += 1
         // A delay that is older than the readings may be in either direction, until it changes.
-        if self.oneWay == nil, now - lastForeignDelay < 5 { isRecovering = true }
+        if self.oneWay == nil, roundTrip - base > 2 * policy.target { isRecovering = true }
         self.oneWay = oneWay
         guard hasReverseQueue else { return }
         base = min(base, oneWay.baseRoundTrip)
@@ -154,7 +156,7 @@ package struct BackgroundWindow: Sendable {
             drain.forward = min(drain.forward, reading.forward)
             phase = .draining(drain)
         }
-        if !hadReverseQueue { isRecovering = true }
+        if !hadReverseQueue, oneWay.forwardQueue < (roundTrip - base) / 2 { isRecovering = true }
     }
 
     /// Records a sample and returns the window of its connection in bytes.
@@ -191,10 +193,12 @@ package struct BackgroundWindow: Sendable {
         guard hasReverseQueue || isRecovering, let oneWay, oneWay.isCurrent(now: now) else { return excess }
         // The readings lag, but what exceeds the longest reverse queue must be in this direction.
         let unexplained = roundTrip - oneWay.baseRoundTrip - oneWay.reverseQueue
-        return min(excess, max(0.67 * oneWay.forwardQueue, unexplained))
+        // Near the link's capacity, the transfer's own bursts are the likely cause of a queue.
+        let weight = rates.max() ?? 0 > 0.75 * bestRate ? 0.67 : 1
+        return min(excess, max(weight * oneWay.forwardQueue, unexplained))
     }
 
-    private var hasReverseQueue: Bool { oneWay?.reverseQueue ?? 0 > policy.target / 2 }
+    private var hasReverseQueue: Bool { oneWay?.reverseQueue ?? 0 > policy.target }
 
     private mutating func endRound(minimum: Double, now: Double) {
         let rate = Double(round.bytes) / (now - round.start)
@@ -226,7 +230,8 @@ package struct BackgroundWindow: Sendable {
             guard rates.count > 1 else { return }
             // The acknowledgments of a reverse transfer wait in this direction's queue, which empties the reverse queue.
             // That one fills again as this one shrinks, so the round trip stays longer than `fitting` assumes.
-            let gentle = hasReverseQueue ? 0.9 * min(window, rate * round.roundTrip) : 0
+            let gentle =
+                hasReverseQueue && rate > 0.75 * bestRate ? 0.9 * min(window, rate * round.roundTrip) : 0
             window = max(min(window, fitting), gentle, policy.minimumShare * bestRate * round.roundTrip)
             phase = .steady
             return
@@ -253,6 +258,9 @@ package struct BackgroundWindow: Sendable {
         // The queue that the start has left behind shrinks.
         foreignRounds = isForeign && excess > 0.9 * previousExcess - 0.1 * base ? foreignRounds + 1 : 0
         previousExcess = excess
+        if abs(round.roundTrip - lastChange.roundTrip) > 0.75 * policy.target {
+            lastChange = (round.roundTrip, now)
+        }
         // The first reading may cost a handshake.
         guard foreignRounds >= (oneWay == nil ? 3 : 1) else { return }
         if now - lastForeignDelay > 5 { readings = 0 }
@@ -272,8 +280,10 @@ package struct BackgroundWindow: Sendable {
         guard drain.rounds >= 3, drain.readings >= 2 || !hasClock else { return }
         phase = .steady
         if drain.roundTrip - base < policy.target / 2 { lastEmpty = now }
-        // With few readings, it would take long to find the low point of another transfer's queue again.
-        if now - lastEmpty >= (hasClock ? max(policy.baseLifetime, 15) : policy.baseLifetime) {
+        // A longer route gives a constant delay, whereas the queue of a TCP transfer rises and falls. Without readings,
+        // that queue may be in the reverse direction, so the base is replaced regardless.
+        let isRoute = oneWay?.isCurrent(now: now) != true || now - lastChange.time > 12
+        if isRoute || now - lastEmpty >= policy.baseLifetime {
             if hasClock { oneWay?.rebase(forward: drain.forward) }
             base = min(drain.roundTrip, hasClock ? oneWay?.baseRoundTrip ?? 0 : .infinity)
         }
