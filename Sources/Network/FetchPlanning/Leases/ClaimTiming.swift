@@ -26,7 +26,8 @@ package struct ClaimTiming: Hashable, Sendable {
         let budget = min(expected / 10, .milliseconds(isMeasured ? 500 : 250))
         // A node that has not fetched anything lately has no session with the owner, and needs two more round trips.
         let trips = upstream.rate == nil ? 3 : 1
-        let skew = min(expected / 25, .milliseconds(150))
+        // A zip cannot change its source later, so the nearest site gets more time to ask.
+        let skew = min(expected / (missing == nil ? 12 : 25), .milliseconds(150))
         let farthest = zones.filter { $0 <= budget }.max() ?? .zero
         let total = min(budget, skew + farthest * trips)
         window = owner <= budget || isContested ? max(total - owner * trips, .milliseconds(1)) : .zero
