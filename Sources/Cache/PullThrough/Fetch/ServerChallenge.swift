@@ -45,7 +45,8 @@ struct ServerChallenge: Sendable {
         let start = ContinuousClock.now
         var pace = TransferPace(from: peers)
         var lacking: Set<SourceID> = []
-        let (initial, lag) = (received(), following?.lag ?? 0)
+        // A site on the path that has taken over first fetches the bytes that this node already has.
+        let (initial, lag) = (following?.sharesLinks == true ? 0 : received(), following?.lag ?? 0)
         repeat {
             let bytes = received()
             pace.observe(bytes, now: meter.now)

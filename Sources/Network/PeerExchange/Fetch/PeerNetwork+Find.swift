@@ -181,6 +181,11 @@ extension PeerNetwork {
             let isNear = members.contains { $0.id.node == node && $0.kind == .neighbor }
             guard found.isFed || found.isFollowing && isNear && acceptsFollowers || found.adds(to: present)
             else { return nil }
+            // Another zone that is far behind this node would deliver nothing until it had caught up.
+            let lead = present.reduce(0) { $0 + $1.count } - found.present.reduce(0) { $0 + $1.count }
+            guard isNear || found.isComplete || !found.isFed || lead <= (found.metadata.size ?? 0) / 3 else {
+                return nil
+            }
             var holders = PeerTransfer.Holders(members.filter { !($0.id.node.map(passed.contains) ?? true) })
             holders.ranking = meter.ranking
             if recruits, isNear {
