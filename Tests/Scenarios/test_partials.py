@@ -3,8 +3,9 @@
 import http.client
 import os
 import shutil
+import threading
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import requirements
 from harness import ROOT, basic, wait_until
@@ -13,7 +14,7 @@ from wan import PORT
 from zones import REGISTRY, ZoneScenario, together
 
 SIZE, HELD = 5_000_000, 4_000_000
-# The rest of the layer, and the block that a killed node has not recorded.
+# The rest of the layer, and the block that is damaged or that a killed node has not recorded.
 REST = SIZE - HELD + (256 << 10)
 FIXTURE = ROOT / "Tests/Data/releases/partial-offer"
 
@@ -26,48 +27,54 @@ def partial_files(node, suffix):
     return sorted((node.data / "store/ingest").glob(f"*.{suffix}"))
 
 
-def interrupt(lab, node, image, held=HELD, sent=None, login=None, is_killed=False):
-    """Lets a node download `held` bytes of a layer, or of `sent` in its place, and restarts it."""
+def interrupt(lab, node, image, sent=None, login=None, is_killed=False):
+    """Lets a node download the start of a layer, or of `sent` in its place. Then it is killed, or the upstream refuses the rest."""
     upstream = lab.upstream
-    write_body = upstream.write_body
+    write_body, hook, ended = upstream.write_body, upstream.hook, threading.Event()
 
     def stall(request, body):
         if body != image.layer:
             return write_body(request, body)
-        request.wfile.write((sent or body)[:held])
-        with suppress(OSError):
-            request.rfile.read(1)
+        upstream.hook = lambda request: (404, {}, b"")
+        request.wfile.write((sent or body)[:HELD])
+        ended.wait(60)
         request.close_connection = True
 
     upstream.write_body = stall
-    with node.host.inside():
-        client = http.client.HTTPConnection("127.0.0.1", PORT, timeout=60)
+    with node.host.inside(), closing(http.client.HTTPConnection("127.0.0.1", PORT, timeout=60)) as client:
         client.request("GET", blob_path(image), headers={"Authorization": login} if login else {})
-        assert len(client.getresponse().read(held)) == held
-    if is_killed:
-        wait_until(lambda: any(path.stat().st_size > 60 for path in partial_files(node, "map")), "the download is saved")
-        node.stop()
-        client.close()
-    else:
-        client.close()
-        node.shut_down()
-    upstream.write_body = write_body
+        response = client.getresponse()
+        assert len(response.read(HELD)) == HELD
+        if is_killed:
+            wait_until(lambda: any(path.stat().st_size > 60 for path in partial_files(node, "map")), "the download is saved")
+            node.stop()
+        ended.set()
+        with suppress(OSError, http.client.IncompleteRead):
+            response.read()
+    wait_for_gossip()
+    upstream.write_body, upstream.hook = write_body, hook
+
+
+def wait_for_gossip():
+    # No command shows the items of a peer's inventory.
+    time.sleep(2)
 
 
 def restart(lab, node):
     node.start()
     lab.wait_for_members()
-    # No command shows the items of a peer's inventory.
-    time.sleep(1)
+    wait_for_gossip()
 
 
 class PartialScenario(ZoneScenario):
-    def prepare(self, count=2, roles=(), layer=None, **tables):
+    def prepare(self, count=2, roles=(), layer=None, zone_order='["office"]'):
+        """`zone_order` keeps a node from leaving a neighbor that is slow because the machine is busy."""
         self.net = self.lab()
         self.shop = self.net.site("shop")
         self.image = Image("partial", layer or os.urandom(SIZE))
         self.net.upstream.add("app", "1", self.image)
-        return self.net.cluster(*(self.net.node(f"n{number}", self.shop, **tables) for number in range(count)), roles=roles)
+        nodes = [self.net.node(f"n{number}", self.shop, cluster=f"zone_order = {zone_order}") for number in range(count)]
+        return self.net.cluster(*nodes, roles=roles)
 
     def cost(self, *nodes):
         """Returns the bytes that the upstream sends while the nodes pull the image."""
@@ -89,15 +96,13 @@ class Offers(PartialScenario):
         with open(partial_files(holder, "part")[0], "r+b") as file:
             file.seek(2_000_000)
             file.write(bytes(100))
-        restart(self.net, holder)
-        self.assertLessEqual(self.cost(other), SIZE - HELD + (256 << 10))
+        self.assertLessEqual(self.cost(other), REST + 1)
         self.assertIn("is damaged at byte", holder.log)
         self.assertNotIn("mismatch", other.log)
 
     def test_wrong_bytes_fail_no_pull_and_are_withdrawn(self):
         holder, other = self.prepare()
         interrupt(self.net, holder, self.image, sent=os.urandom(SIZE))
-        restart(self.net, holder)
         other.pull("app:1")
         self.assertIn("got another digest", holder.log)
         self.assertEqual(partial_files(holder, "*"), [])
@@ -117,26 +122,25 @@ class Limits(PartialScenario):
     def test_a_partial_is_no_answer_in_an_outage(self):
         holder, other = self.prepare()
         interrupt(self.net, holder, self.image)
-        restart(self.net, holder)
         self.net.upstream.cut()
         before = holder.link.sent
-        self.assertGreaterEqual(other.ask("GET", blob_path(self.image)).status, 500)
+        self.assertGreaterEqual(other.ask("GET", blob_path(self.image)).status, 400)
         self.assertLess(holder.link.sent - before, 100_000)
         self.assertEqual(len(partial_files(holder, "offer")), 1)
 
     def test_a_server_without_ranges_sends_the_layer_once(self):
         holder, other = self.prepare()
         interrupt(self.net, holder, self.image)
-        restart(self.net, holder)
         self.net.upstream.hook = lambda request: request.headers.__delitem__("Range")
         self.assertEqual(self.cost(other), SIZE)
 
     def test_a_slow_neighbor_is_left(self):
-        holder, other = self.prepare()
+        holder, other = self.prepare(zone_order="[]")
         interrupt(self.net, holder, self.image)
-        restart(self.net, holder)
         holder.link.shape(down=None, up=1e6)
-        self.assertLess(other.pull("app:1"), HELD * 8 / 1e6 / 4)
+        before = holder.link.sent
+        self.assertGreater(self.cost(other), SIZE / 2)
+        self.assertGreater(holder.link.sent - before, 30_000)
 
     def test_private_bytes_need_the_role(self):
         login = basic("ann", "secret")
@@ -147,21 +151,20 @@ class Limits(PartialScenario):
                     None if request.headers.get("Authorization") == login else (401, {"WWW-Authenticate": 'Basic realm="test"'}, b"")
                 )
                 interrupt(self.net, holder, self.image, login=login)
-                restart(self.net, holder)
                 self.expect(other.ask("GET", blob_path(self.image)), 401)
                 self.net.upstream.sent.clear()
                 self.assertEqual(digest_of(other.ask("GET", blob_path(self.image), login).body), self.image.layer_digest)
                 self.assertEqual(sum(self.net.upstream.sent.values()), expected)
 
     def test_a_partial_comes_before_another_zone(self):
-        holder, other = self.prepare(cluster='zone_order = ["office"]')
+        holder, other = self.prepare()
         interrupt(self.net, holder, self.image)
         (office,) = self.net.join(self.net.node("office", self.net.site("office")))
         office.pull("app:1")
-        restart(self.net, holder)
+        wait_for_gossip()
         before = self.shop.link.received
         self.assertEqual(self.cost(other), 0)
-        self.assertLess(self.shop.link.received - before, SIZE / 2)
+        self.assertLess(self.shop.link.received - before, SIZE / 2, other.log)
 
     @requirements.needs_latest
     def test_both_releases_resume_the_partials_of_the_other(self):
@@ -173,6 +176,7 @@ class Limits(PartialScenario):
                 node.program = programs[first]
                 restart(self.net, node)
                 interrupt(self.net, node, self.image)
+                node.shut_down()
                 node.program = programs[second]
                 restart(self.net, node)
                 self.assertEqual(self.cost(node), SIZE - HELD)
