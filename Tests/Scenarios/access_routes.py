@@ -36,6 +36,7 @@ def image_rows(repository, image):
         Row("finish", f"{base}/blobs/uploads/{UPLOAD}?digest={ABSENT}", {"PUT": "push"}, {404}),
         Row("cancel", f"{base}/blobs/uploads/{UPLOAD}", {"DELETE": "push"}, {404}),
         Row("blob", f"{base}/_deltas/{image.layer_digest}?after=0", reading("pull"), {200}),
+        Row("blob", f"{base}/_deltas/{image.layer_digest}?padding=0&chunks=", reading("pull"), {200}),
         Row("applyDelta", f"{base}/_deltas/{ABSENT}?upload={ABSENT}", {"POST": "push"}, {404}),
         Row("putManifest", f"{base}/manifests/1", {"PUT": "push"}, {201}, image.manifest, manifest),
         Row("deleteManifest", f"{base}/manifests/absent", {"DELETE": "delete"}, {404}),

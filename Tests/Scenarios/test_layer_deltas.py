@@ -126,36 +126,25 @@ class ParentByURL(FullStores, UpdateScenario):
         self.assertLess(self.update(shop, link, images[2]), 0.03)
 
     def test_whole_layers_are_counted_by_reason(self):
-        old, new = builds()
+        old, _ = builds()
         # A delta of compressible data can be small enough to count as a saving, even without a useful base.
         noise = random.Random(3).randbytes(1_500_000)
         unrelated, foreign = build(noise, 2), build(noise, 2, command("zstd", "-q", "--long=27"), "+zstd")
-        for reason, image in ("base_unavailable", new), ("unrelated", unrelated), ("unknown_encoder", foreign):
+        # These are too small for an exchange of chunks, and the requests weigh more.
+        small = [build(data, 1) for data in (noise[:30_000], changed(noise[:30_000]))]
+        for reason, base, image, limit in (
+            ("base_unavailable", *small, 1.25),
+            ("unrelated", old, unrelated, 1.03),
+            ("unknown_encoder", old, foreign, 1.03),
+        ):
             with self.subTest(reason):
-                self.start(old, image)
+                self.start(base, image)
                 if reason == "base_unavailable":
-                    del self.source.blobs["app", old.layer_digest]
+                    del self.source.blobs["app", base.layer_digest]
                     self.replace_office()
-                self.assertLess(self.update(self.shop, self.link, image), 1.03)
+                self.assertLess(self.update(self.shop, self.link, image), limit)
                 self.assertEqual(layers(self.shop)["whole"], {"no_base": 1, reason: 1})
                 self.assertIn(f"{reason}: 1", self.shop.command("status").stdout)
-
-    def test_an_upstream_that_does_not_send_the_base_only_delays_the_layer(self):
-        old, new = builds()
-        self.start(old, new)
-        self.office.stop()
-        self.link.node = self.node(self.upstream(self.source))
-        self.pull(self.link.node, "v2", new)
-        test_ended = threading.Event()
-        self.addCleanup(test_ended.set)
-
-        def hang(request):
-            if old.layer_digest in request.path:
-                test_ended.wait(120)
-
-        self.source.hook = hang
-        self.assertLess(self.update(self.shop, self.link, new), 1.05)
-        self.assertEqual(layers(self.shop)["whole"], {"no_base": 1, "base_unavailable": 1})
 
     def test_a_parent_without_space_for_the_layer_relays_it(self):
         self.fills_stores = False
@@ -263,6 +252,9 @@ class Faults(FullStores, UpdateScenario):
                 raise ConnectionError
 
         self.source.hook = stall
+        # Otherwise the site would ask for chunks after a second.
+        self.shop.configure(below(self.link.url) + '[bandwidth]\nrate = "1 Gbit/s"\n')
+        self.shop.command("reload")
         self.replace_office()
         self.expect(self.shop.ask("GET", f"/v2/{APP}/manifests/v2"), 200)
         connection = http.client.HTTPConnection("127.0.0.1", self.shop.port, timeout=20)

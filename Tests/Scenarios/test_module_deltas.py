@@ -151,13 +151,15 @@ class ModuleDeltas(FullStores, UpdateScenario):
         self.assertLess(self.share("v0.0.1-go1.26.1.linux-arm64", toolchain, seed=2), 0.1)
 
     def test_the_parent_fetches_the_base_and_uses_it_only_with_the_same_bytes(self):
+        # With a limit, the parent has 30 s for the base instead of one.
+        self.rules = '[bandwidth]\nrate = "1 Gbit/s"\n' + self.rules
         self.start()
-        for version, level, limit in ("v1.0.1", 6, 0.1), ("v0.9.0", 1, 1.1):
+        for version, level, exchanges in ("v1.0.1", 6, 0), ("v0.9.0", 1, 1):
             self.source.zips[path("v1.0.0")] = release("v1.0.0", level=level)
             self.link.node.stop()
             self.link.node = self.node(self.tables)
-            self.assertLess(self.share(version), limit)
-        self.assertEqual(layers(self.shop)["whole"], {"base_unavailable": 1})
+            self.assertLess(self.share(version), 0.15 if exchanges else 0.1)
+            self.assertEqual(metric(self.shop, "chunk_exchanges_total"), exchanges)
 
     def test_a_parent_without_deltas_sends_the_zip_once(self):
         self.start("[bandwidth]\ndeltas = false\n")
