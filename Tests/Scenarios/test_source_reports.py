@@ -75,10 +75,11 @@ class Measurements(ReportScenario):
         self.assertTrue(1e5 < measured["rate"] < 5e6 and measured["rtt"] >= 20 and measured["age"] < 60, measured)
         self.assertEqual([peer.get("throughput") for peer in report(office)["peers"]], [measured["rate"], None])
 
-        slow, _ = self.publish(lab, "slow", 3_000_000, till)
+        slow, size = self.publish(lab, "slow", 3_000_000, till)
         self.wait_for_holders(office, slow, 1)
         office.pull("slow:1")
         self.assertEqual((fetch(office, slow)["reason"], next(iter(senders(fetch(office, slow))))), ("outpaced", upstream))
+        self.assertEqual(sum(senders(fetch(office, slow)).values()), size)
         self.assertRegex(office.command("why", slow).stdout, r"\d+ times sooner from \S+ than from till")
         self.assertIn("\nedgenode_peers_outpaced_total 1\n", office.get("/metrics").decode())
         self.assertEqual(sources(office)[upstream]["rule"], "outpaces")

@@ -1,4 +1,6 @@
 import ChunkStore
+import FetchPlanning
+import Gossip
 import NIOCore
 import PeerExchange
 import Synchronization
@@ -76,6 +78,9 @@ final class PieceRemainder: UpstreamBody {
                 return behind
             } else if let bytes = try await body.next() {
                 receive(bytes)
+                download.changeChoice {
+                    $0.served[.server(source.name), default: 0] += Int64(bytes.readableBytes)
+                }
             } else if let gap {
                 guard now.position >= now.gapEnd else {
                     throw .cutShort(upstream: source.name, received: now.position, expected: now.gapEnd)
@@ -126,7 +131,11 @@ final class PieceRemainder: UpstreamBody {
         download.arriving.release(piece)
         // If the piece's digest is unknown, the digest of the whole body decides.
         if piece.isRight || piece.digest == nil, let whole = piece.whole {
-            download.contributors.add(piece.given.filter { $0.range.upperBound > offset })
+            let given = piece.given.filter { $0.range.upperBound > offset }
+            download.contributors.add(given)
+            download.changeChoice { choice in
+                for part in given { choice.served[.member(part.node), default: 0] += Int64(part.range.count) }
+            }
             return ByteBuffer(bytes: whole.dropFirst(Int(offset - piece.range.lowerBound)))
         }
         download.coordinator.logger.notice(

@@ -68,7 +68,12 @@ extension Transfer {
     /// Completes a partial piece.
     private mutating func open(_ rest: PieceRemainder, at source: any BodySource) async -> PullPlan.Event {
         do throws(UpstreamFailure) {
+            let asked = ContinuousClock.now
             let answer = try await rest.open(at: source)
+            // A source that ignores ranges sends the whole body instead.
+            if !(answer.body is PieceRemainder) {
+                metered = MeteredResponse(of: source.name, asked: asked, in: download)
+            }
             gapEnd = rest.end
             (self.answer, trafficSource) = (answer, .upstream(source.name))
             return .answered(offset: answer.metadata.offset, total: answer.metadata.total)
