@@ -19,6 +19,8 @@ from .peers_run import Run
 MB = 1_000_000
 # Rates in bit/s.
 MBIT = 1e6
+# Time for the news of a download to reach another zone. Until then, a node there would use the upstream.
+INVENTORY_SECONDS = 4
 Images = Mapping[str, Any]
 
 
@@ -110,6 +112,7 @@ def near_and_far_zone(run: Run) -> None:
             node, near, far = lab.cluster(*(lab.node(site.name, site) for site in sites))
             fill(run, lab, [near, far], {**images, **tiny})
             lab.upstream.link.shape(2 * MBIT)
+            time.sleep(INVENTORY_SECONDS)
             settle(lab.members)
             references = iter(images)
             for phase, fast, slow in ("first pulls", near, far), ("after tiny files", near, far), ("after the swap", far, near):
@@ -135,6 +138,7 @@ def slow_peer(run: Run) -> None:
             control = lab.node("control", office)
             control.start()
             fill(run, lab, [peer], images)
+            time.sleep(INVENTORY_SECONDS)
             shop.link.shape(50 * MBIT, MBIT)
             for reference in images:
                 settle(lab.members)
@@ -201,9 +205,11 @@ def changed_bytes(run: Run) -> None:
             for holder, reference in (node, "app:1"), (peer, "app:2"):
                 fill(run, lab, [holder], {reference: images[reference]})
             shop.link.shape(10 * MBIT)
+            time.sleep(INVENTORY_SECONDS)
             settle(lab.members)
             before = shop.link.crossed
-            run.bench.say(f"{fetch(node, 'app:2'):.2f} s")
+            seconds = fetch(node, "app:2")
+            run.bench.say(f"{seconds:.2f} s; {lab.upstream.copies(images['app:2']):.2f} copies from the upstream, with the peer's")
             run.record("600 changed bytes", "share", (shop.link.crossed - before) / images["app:2"].size)
 
 
