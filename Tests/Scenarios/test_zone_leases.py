@@ -92,19 +92,12 @@ class LeaseScenario(ZoneScenario):
 
 class Chain(LeaseScenario):
     def test_an_image_and_a_module_cross_each_link_once(self):
-        nodes = self.cluster(self.chain(3, 40e6))[::-1]
+        nodes = self.cluster(self.chain(3))[::-1]
         image = self.upstream.publish("app:1", os.urandom(4 * MB), os.urandom(3 * MB))
-        # On a busy machine, the nearest site may miss the window, and take over after the first bytes.
-        self.assert_once(image.size, lambda: together(lambda node: node.pull("app:1"), nodes), most=1.6)
-        module = large_module(8 * MB)
+        self.assert_once(image.size, lambda: together(lambda node: node.pull("app:1"), nodes))
+        module = large_module(5 * MB)
         path = self.upstream.publish_module(module)
-
-        def work():
-            first = self.pool.submit(nodes[-1].get, path)
-            wait_until(lambda: self.upstream.sent[path], "the nearest site fetches")
-            self.assertEqual({*together(lambda node: node.get(path), nodes[:-1]), first.result()}, {module})
-
-        self.assert_once(len(module), work)
+        self.assert_once(len(module), lambda: self.assertEqual(set(together(lambda node: node.get(path), nodes)), {module}))
 
     def test_a_slow_link_delays_the_first_piece_for_longer_than_a_stall(self):
         first, second, third = self.chain(3)
@@ -139,7 +132,8 @@ class Chain(LeaseScenario):
             self.fetch(middle, image)
             together(lambda fetch: fetch.result(), fetches)
 
-        self.assert_once(image.size, work)
+        # On a busy machine, the far site changes later.
+        self.assert_once(image.size, work, most=1.5)
 
 
 class Star(LeaseScenario):

@@ -33,6 +33,6 @@ package struct ClaimTiming: Hashable, Sendable {
         window = owner <= budget || isContested ? max(total - owner * trips, .milliseconds(1)) : .zero
         limit = window + min(max(expected / 3, .milliseconds(isMeasured ? 300 : 1200)), .milliseconds(1500))
         // The bodies that zones share fill the queues of their links.
-        grace = owner * 4 + .milliseconds(isContested ? 1000 : 300)
+        grace = owner * 4 + .milliseconds(isContested ? 1000 : 500)
     }
 }

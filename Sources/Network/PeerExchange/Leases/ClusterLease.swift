@@ -82,6 +82,8 @@ final class ClusterLease: Sendable {
                     claim.distance = await leases.distance(request, within: timing.limit)
                 }
             }
+            // A measurement that was too late for the zone's place still decides whom it follows.
+            claim.distance = leases.knownDistance(request) ?? claim.distance
             let distance = claim.distance ?? .unknown
             if let position = answer.position, isOpen || place.value.considered == nil {
                 await adopt(position, answer.ahead, from: distance)
