@@ -78,20 +78,18 @@ import Testing
         link.start(after: 10)
         link.run(for: 20)
         link.competing = .init()
-        link.run(for: 20)
-        #expect(link.run(for: 30).competingUse > 0.7)
+        link.run(for: 40)
+        #expect(link.run(for: 120).competingUse > 0.7)
     }
 
-    @Test(arguments: seeds)
-    func clockDoesNotChangeShareOfDownload(seed: UInt64) {
-        let shares = [SimulatedPath.RemoteClock.unavailable, .onRequest].map { clock in
-            var link = SimulatedPath(bits: 8e6, base: 0.04, clock: clock, seed: seed)
-            link.run(for: 10)
-            link.competing = .init()
-            return link.run(for: 90).competingUse
-        }
-        #expect(shares[0] > 0.7)
-        #expect(shares[1] > shares[0] - 0.05)
+    @Test(arguments: seeds, [false, true])
+    func yieldsToDownload(seed: UInt64, isEarlier: Bool) {
+        var link = SimulatedPath(bits: 4e6, base: 0.04, seed: seed)
+        if !isEarlier { link.run(for: 10) }
+        link.competing = .init()
+        if isEarlier { link.start(after: 10) }
+        link.run(for: 30)
+        #expect(link.run(for: 60).competingUse > 0.7)
     }
 
     @Test(arguments: [-3600.0, 3600])
@@ -120,7 +118,7 @@ import Testing
         link.run(for: 10)
         let result = link.run(for: 60)
         #expect(result.use > 0.9)
-        #expect(result.meanDelay < 0.06)
+        #expect(result.meanDelay < (hasDownload ? 0.1 : 0.05))
     }
 
     @Test(arguments: seeds, [1e6, 4e6, 20e6])

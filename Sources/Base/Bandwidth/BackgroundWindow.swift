@@ -137,7 +137,8 @@ package struct BackgroundWindow: Sendable {
         guard now - lastSample < 2 else { return nil }
         guard hasReverseQueue || now - lastForeignDelay < 5 else { return steadyBytes > 512 << 10 ? 2 : nil }
         if case .draining = phase { return 0.2 }
-        return readings < 8 ? 0.2 : min(max(32768 / max(rates.max() ?? 0, 1), 0.2), 2)
+        let isUnexplained = roundTrip - base > 2 * policy.target && oneWay?.forwardQueue ?? 0 < policy.target
+        return readings < 8 ? 0.2 : min(max(32768 / max(rates.max() ?? 0, 1), 0.2), isUnexplained ? 0.5 : 2)
     }
 
     /// Records a reading of the remote clock.
@@ -147,7 +148,11 @@ package struct BackgroundWindow: Sendable {
         oneWay.record(reading, now: now)
         readings += 1
         // A delay that is older than the readings may be in either direction, until it changes.
-        if self.oneWay == nil, roundTrip - base > 2 * policy.target { isRecovering = true }
+        if roundTrip - base > 2 * policy.target, oneWay.forwardQueue < policy.target / 2 {
+            let hasSlowed = rates.last ?? 0 < 0.7 * bestRate
+            let hasNeverGrown = self.oneWay == nil && (rates.isEmpty || window < 16384)
+            if hasNeverGrown || hasSlowed && readings <= 8 { isRecovering = true }
+        }
         self.oneWay = oneWay
         guard hasReverseQueue else { return }
         base = min(base, oneWay.baseRoundTrip)
@@ -184,17 +189,26 @@ package struct BackgroundWindow: Sendable {
             }
         }
         var total = window
-        if case .draining = phase { total *= 0.75 * emptyRoundTrip / (emptyRoundTrip + policy.target) }
+        if case .draining = phase {
+            // A transfer that began behind another one's queue may hold far more than its target.
+            let isShared = oneWay != nil && !hasReverseQueue && now - lastForeignDelay < Self.drainInterval
+            let factor = isShared && emptyRoundTrip < 0.5 ? 0.2 : 0.75
+            total *= factor * emptyRoundTrip / (emptyRoundTrip + policy.target)
+        }
         return Int(min(max(minimum, total / Double(connections)), Double(Self.maximum)))
     }
 
     private func delay(at roundTrip: Double, now: Double) -> Double {
         let excess = roundTrip - base
         guard hasReverseQueue || isRecovering, let oneWay, oneWay.isCurrent(now: now) else { return excess }
+        guard hasReverseQueue else {
+            // On a thin link, the transfer itself has caused the delay, which then grows with its window.
+            return min(excess, max(oneWay.forwardQueue, roundTrip - 1.5 * oneWay.baseRoundTrip))
+        }
         // The readings lag, but what exceeds the longest reverse queue must be in this direction.
         let unexplained = roundTrip - oneWay.baseRoundTrip - oneWay.reverseQueue
-        // Near the link's capacity, the transfer's own bursts are the likely cause of a queue.
-        let weight = rates.max() ?? 0 > 0.75 * bestRate ? 0.67 : 1
+        // Unless the transfer is slow, its own bursts are the likely cause of a queue.
+        let weight = rates.max() ?? 0 > 0.5 * bestRate ? 0.67 : 1
         return min(excess, max(weight * oneWay.forwardQueue, unexplained))
     }
 
@@ -224,14 +238,18 @@ package struct BackgroundWindow: Sendable {
         let fitting = rate * (emptyRoundTrip + target)
         roundsWithoutQueue = delay < target / 3 ? roundsWithoutQueue + 1 : 0
         if roundsWithoutQueue > 0 { lastEmpty = now }
-        if delay > target, oneWay?.isCurrent(now: now) == true { isRecovering = false }
+        if let oneWay, oneWay.isCurrent(now: now),
+            delay > target || !hasReverseQueue && oneWay.forwardQueue > target / 2
+        {
+            isRecovering = false
+        }
         guard delay <= target else {
             // The first round includes the wait for the response.
             guard rates.count > 1 else { return }
             // The acknowledgments of a reverse transfer wait in this direction's queue, which empties the reverse queue.
             // That one fills again as this one shrinks, so the round trip stays longer than `fitting` assumes.
-            let gentle =
-                hasReverseQueue && rate > 0.75 * bestRate ? 0.9 * min(window, rate * round.roundTrip) : 0
+            let isShared = delay > 2.5 * target && rate < 0.7 * bestRate
+            let gentle = hasReverseQueue && !isShared ? 0.9 * min(window, rate * round.roundTrip) : 0
             window = max(min(window, fitting), gentle, policy.minimumShare * bestRate * round.roundTrip)
             phase = .steady
             return
@@ -253,8 +271,9 @@ package struct BackgroundWindow: Sendable {
         let excess = round.roundTrip - base
         // A long base may include a reverse queue, whose bursts lengthen most round trips but not the shortest.
         let isForeign =
-            excess > 2 * policy.target || excess > policy.target && rate < 0.8 * bestRate
-            || base > 0.15 && roundTrip - base > policy.target && now - start < 5
+            excess > 2 * policy.target && (rate > 65536 || oneWay == nil)
+            || excess > policy.target && rate < 0.8 * bestRate
+            || base > 0.15 && rate > 65536 && roundTrip - base > policy.target && now - start < 5
         // The queue that the start has left behind shrinks.
         foreignRounds = isForeign && excess > 0.9 * previousExcess - 0.1 * base ? foreignRounds + 1 : 0
         previousExcess = excess

@@ -34,8 +34,11 @@ package struct OneWayDelay: Sendable {
 
     mutating func record(_ reading: Reading, now: Double) {
         base = base.lowest(with: reading)
-        // A lost packet delays a single reading.
-        let reverse = min(reading.reverse, recent.last?.reading.reverse ?? .infinity)
+        // A lost packet or a busy CPU delays some readings. Two suffice to show a long queue.
+        var reverse = min(reading.reverse, recent.last?.reading.reverse ?? .infinity)
+        if reverse - base.reverse < 0.15 {
+            reverse = recent.suffix(3).reduce(reverse) { min($0, $1.reading.reverse) }
+        }
         if peak.map({ reverse >= $0.reverse || now - $0.time > 20 }) ?? true { peak = (reverse, now) }
         recent = recent.suffix(31).filter { now - $0.time < 5 } + [(reading, now)]
         let roundTrip = reading.forward + reading.reverse
