@@ -57,9 +57,11 @@ final class ChunkServer: Sendable {
                 of: digest, queueLimit: requester == .authenticated ? 64 : 16, within: StatusPoll.briefHold)
         } catch { return .fetching }
         guard let sketch, let size = await context.size(of: digest) else { return .refused(.noBase) }
-        let summary = ChunkSummary(
-            sketch: sketch, storeChunks: await context.store.chunkSample(of: digest), size: size)
-        return .summary(summary.encoded)
+        // A blob that is not indexed yet must be chunked first, which on a busy node outlasts the call.
+        let sample = OneShot<[UInt64]>()
+        Task { [store = context.store] in sample.fulfil(await store.chunkSample(of: digest)) }
+        let storeChunks = (try? await sample.value(within: .milliseconds(500))) ?? []
+        return .summary(ChunkSummary(sketch: sketch, storeChunks: storeChunks, size: size).encoded)
     }
 
     /// Returns a range of an encoded `ChunkReply`, or nil if the reply ends before it.
