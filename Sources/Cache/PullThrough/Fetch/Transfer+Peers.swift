@@ -47,15 +47,15 @@ extension Transfer {
         let download = download
         let received = { @Sendable in ingest.presentCount + download.arriving.count }
         let fetchPlain = { @Sendable in
-            if nodes.remoteHolder != nil {
-                await download.partials.copy(into: ingest, for: download, before: nodes.estimate)
-                if ingest.presentCount == ingest.size { return }
-            }
             try await ArrivingBytes.$current.withValue(download.arriving) {
                 try await nodes.run(into: ingest, reading: { download.lowestPosition })
             }
         }
         let running = Task {
+            if nodes.remoteHolder != nil {
+                await download.partials.copy(into: ingest, for: download, before: nodes.estimate)
+                if ingest.presentCount == ingest.size { return }
+            }
             // A delta needs the whole body at the sender.
             guard nodes.following?.lag ?? 0 == 0, let layer = download.layer, let size = nodes.metadata.size
             else {
