@@ -109,12 +109,16 @@ final class SenderLink: Sendable {
         guard state.withLock({ $0.layerBytes >= Self.smallestPaced }) else { return false }
         return try await probing.withPermit {
             if let known = state.withLock({ $0.verdict }), clock.now < known.until { return !known.isSlow }
-            let wasSlow = knownRate.map { $0 < slowRate } ?? state.withLock { $0.verdict?.isSlow == true }
+            let wasSlow = knownRate ?? .infinity < slowRate || state.withLock { $0.verdict?.isSlow == true }
             if state.withLock({ $0.layerBytes < Self.smallestAlwaysProbed }) {
                 if wasSlow { return false }
                 if try await isNearby() { return false }
             }
-            let (result, roundTrip) = try await probe()
+            var (result, roundTrip) = try await probe()
+            // A busy node makes a short round trip look long. Plain bytes on a slow link cost far more than a probe.
+            for _ in 0..<2 where result == .inconclusive && !wasSlow && roundTrip < 0.1 {
+                (result, roundTrip) = try await probe()
+            }
             let isSlow = result == .slow || result == .inconclusive && wasSlow
             state.withLock { state in
                 state.roundTrip = roundTrip

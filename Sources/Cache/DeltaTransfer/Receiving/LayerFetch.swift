@@ -138,7 +138,7 @@ actor LayerFetch: LayerTransfer {
         do {
             guard let target = try await target(size: size) else { return handle(.declined(nil)) }
             context.wholeLayers.begin(target, hasBase: zipBases.map { !$0.isEmpty })
-            guard let channel = channels.last else { throw WholeLayerReason.sourceHasNoDeltas }
+            guard let channel = channels.first else { throw WholeLayerReason.sourceHasNoDeltas }
             let link = context.link(to: channel.name)
             measuresLink = !target.isSmall
             // Background transfers yield to clients, so they do not count toward a client's share of the link.
@@ -288,9 +288,14 @@ actor LayerFetch: LayerTransfer {
     {
         let start = clock.now
         let (plain, channels) = (source.plain, source.channels)
-        if let last = download, last.delta.channel.name != plain.name, !channels.isEmpty,
-            demand.value != .client
-        {
+        guard !channels.isEmpty else {
+            // If this source fails, peers can still send a delta or chunks.
+            let response = try await plain.open(from: offset, to: plainEnd, validator: nil)
+            try await decide(size: size, from: offset, isPublic: isPublic, over: [])
+            handle(.abandon(.failed))
+            return response
+        }
+        if let last = download, last.delta.channel.name != plain.name, demand.value != .client {
             handle(.changeSender)
             // The next download continues its file.
             if download == nil { await last.waitUntilStopped() }
@@ -315,7 +320,7 @@ actor LayerFetch: LayerTransfer {
         let response = try await plain.open(from: offset, to: plainEnd, validator: nil)
         // If there is a delta, another source answers while its sender does not.
         handle(.abandon(.failed))
-        guard measuresLink, !channels.isEmpty else { return response }
+        guard measuresLink else { return response }
         return UpstreamResponse(
             metadata: response.metadata, body: MeasuredBody(response.body, over: context.link(to: plain.name))
         )
@@ -370,7 +375,7 @@ actor LayerFetch: LayerTransfer {
             context.peers.map { [PeerDeltaChannel(peers: $0, peer: supply.holder, clock: clock)] } ?? []
         try await decide(
             size: supply.size, from: offset, isPublic: supply.isPublic, over: parent + peer, supply: supply)
-        return context.link(to: supply.holder.description)
+        return context.link(to: parent.first?.name ?? supply.holder.description)
     }
 
     /// Continues an interrupted delta.
