@@ -51,7 +51,12 @@ final class NeighborPartials: Sendable {
     func copy(into ingest: Ingest, for download: Download, before holder: SourceEstimate? = nil) async {
         // A copy that is canceled for a delta continues if the delta is given up.
         defer { if !Task.isCancelled { state.withLock { $0.waiting?.removeAll() } } }
-        for partial in state.withLock({ $0.waiting ?? [] }) where partial.offered.size == ingest.size {
+        var partials = state.withLock { $0.waiting ?? [] }
+        if holder != nil, !partials.isEmpty, !download.isPrivate, let digest = download.request.expected {
+            // A holder's word must not make private bytes public. A request without a name finds only public ones.
+            partials = await download.coordinator.peers?.partials(of: ContentRequest(.blob(digest))) ?? []
+        }
+        for partial in partials where partial.offered.size == ingest.size {
             let before = ingest.presentCount
             await withTaskGroup(of: Void.self) { group in
                 group.addTask { await partial.run(into: ingest) }
