@@ -58,9 +58,21 @@ final class ChunkServer: Sendable {
         } catch { return .fetching }
         guard let sketch, let size = await context.size(of: digest) else { return .refused(.noBase) }
         // A blob that is not indexed yet must be chunked first, which on a busy node outlasts the call.
-        let sample = OneShot<[UInt64]>()
-        Task { [store = context.store] in sample.fulfil(await store.chunkSample(of: digest)) }
-        let storeChunks = (try? await sample.value(within: .milliseconds(500))) ?? []
+        // Concurrent requests share the work. No request for chunks is as long as this key.
+        let key = ReplyKey(
+            blob: digest, request: Array(repeating: 0, count: ChunkSender.requestLimit + 1), effort: .normal)
+        var sample = cached(key)
+        if sample == nil, replying.count < (requester == .authenticated ? 64 : 16) {
+            let result = try? await replying.run(key, within: .milliseconds(500)) { [self] in
+                var writer = WireWriter()
+                for id in await context.store.chunkSample(of: digest) { writer.write(id) }
+                if !writer.bytes.isEmpty { cache(writer.bytes, for: key) }
+                return writer.bytes
+            }
+            sample = result?.0
+        }
+        var (reader, storeChunks) = (WireReader(sample ?? []), [UInt64]())
+        while let id = try? reader.read(UInt64.self) { storeChunks.append(id) }
         return .summary(ChunkSummary(sketch: sketch, storeChunks: storeChunks, size: size).encoded)
     }
 

@@ -80,11 +80,14 @@ package struct DeltaDecoder {
         case .end: hasEndFrame = true
         case .pack:
             let pieces = try [Piece](from: &reader)
+            // The frames of an unpacked layer cross the link compressed, so padding must count too.
+            if diffs == nil { budget -= Int64(frame.payload.count) }
             let weight = pieces.reduce(0) { $0 + $1.size }
             frames.start(weight: weight < 64 << 10 ? 0 : weight) { .pieces(pieces) }
         case .data:
             let pieces = try [Piece](from: &reader)
             let length = pieces.length
+            if diffs == nil { budget -= Int64(max(0, frame.payload.count - length)) }
             try spend(on: pieces)
             frames.start(weight: 1 + max(length, frame.payload.count, pieces.reduce(0) { $0 + $1.size })) {
                 [reader, diffs, resources, ticket = reading.ticket()] in
