@@ -58,6 +58,12 @@ final class ChunkExchange: Sendable {
     func findBases(after first: DeltaStatus? = nil, whenLate: () -> Void = {}) async throws
         -> (summary: ChunkSummary, choice: ChunkBases.Choice)?
     {
+        // The requests tell the sender which private chunks this node has.
+        if options.includesPrivate, !channel.isUpstream,
+            context.peers?.members.contains(where: { $0.isPrivate && $0.name.source == channel.id }) != true
+        {
+            return nil
+        }
         var (status, poll) = (first, LongPoll(clock: clock))
         var wait = SenderWait(for: target, isLinkLimited: context.isLinkLimited, now: clock.now)
         do {
@@ -156,7 +162,9 @@ final class ChunkExchange: Sendable {
         let ranked = await peers.holders(
             of: ContentRequest(subject, under: target.name.reference), for: count)
         let first = ranked.first { $0.id == channel.id }
+        let trusted = Set(peers.members.filter(\.isPrivate).map(\.name.source))
         let others = ranked.filter { $0.id != channel.id && $0.kind == first?.kind ?? .otherZone }
+            .filter { !options.includesPrivate || trusted.contains($0.id) }
             .prefix(Self.holderLimit - 1)
         let similar = others.prefix(sharing ? Self.activeLimit - 1 : 0).prefix { other in
             guard let first, !other.isDemoted, other.place == first.place else { return false }
