@@ -128,7 +128,10 @@ def layer_pairs(run: Run) -> None:
             tars = layers.tars(pair)
             blobs = [layers.compressed(tar).read_bytes() for tar in tars]
             results.append(compare(run, pair.name, partial(publish_layers, run, blobs), len(blobs[1]), tars))
-    record_worst(run, "worst pair", results)
+        else:
+            run.result.missing.append(f"{pair.name} without a base at the sender (not selected)")
+    if not run.result.missing:
+        record_worst(run, "worst pair", results)
 
 
 def unrelated_layers(run: Run) -> None:
