@@ -252,6 +252,14 @@ package struct BackgroundWindow: Sendable {
             let gentle = hasReverseQueue && !isShared ? 0.9 * min(window, rate * round.roundTrip) : 0
             window = max(min(window, fitting), gentle, policy.minimumShare * bestRate * round.roundTrip)
             phase = .steady
+            // A first cut that costs rate has met other traffic. Until readings show its direction, the rate is kept,
+            // because a sender with BBR takes half a minute to regain it.
+            let persists = delay > max(2 * target, 0.75 * previousExcess)
+            let hasSlowed = rates.count == 3 && rate > 131_072 && rates.last ?? 0 < 0.6 * rate
+            if oneWay == nil, now - start < 6, persists, hasSlowed {
+                window = max(window, 1.25 * rate * round.roundTrip)
+                lastForeignDelay = now
+            }
             return
         }
         if isRecovering, roundsWithoutQueue > 0 {
