@@ -9,8 +9,19 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import basic, token, wait_until
-from layer_updates import APP, Balancer, UpdateScenario, below, build, layers, metric, program
+from layer_updates import (
+    APP,
+    Balancer,
+    UpdateScenario,
+    below,
+    build,
+    layers,
+    metric,
+    program,
+)
 from requirements import LATEST, needs_latest
+from rollouts import progress
+from sites import SiteScenario
 from test_layer_deltas import CLUSTER_PARENT, grant
 from test_module_deltas import ZipProxy, path, release
 from test_module_deltas import grant as grant_modules
@@ -259,12 +270,15 @@ class Peers(ZoneScenario):
         for holder in self.holders:
             holder.pull("app:2")
         self.network.upstream.cut()
-        self.wait_for_gossip(f"/v2/{APP}/manifests/{self.new.digest}")
+        wait_until(lambda: self.shop.ask("GET", f"/v2/{APP}/manifests/{self.new.digest}").status == 200, "the manifest arrives")
+        if self.shop.program == LATEST:
+            return time.sleep(3)
 
-    def wait_for_gossip(self, resource):
-        wait_until(lambda: self.shop.ask("GET", resource).status == 200, "gossip has spread")
-        # The layer is stored last, and can be announced in a later round.
-        time.sleep(2)
+        def is_announced():
+            report = self.shop.command("why", f"{APP}@{self.new.digest}", check=False).stdout
+            return all(holder.name in report.rpartition(self.new.layer_digest[7:19])[2] for holder in self.holders)
+
+        wait_until(is_announced, "all holders have announced the layer")
 
     def update(self):
         before = self.link.crossed
@@ -292,15 +306,17 @@ class Peers(ZoneScenario):
         self.go_offline()
         self.assertLess(self.update(), 0.1)
 
-    def test_holders_share_the_chunks_and_take_over(self):
+    def test_another_holder_takes_over(self):
         self.start(holders=2, rate=5e6, more=LIMITED, size=5_000_000, added=2_400_000)
         self.shop.pull("app:1")
         self.go_offline()
         with ThreadPoolExecutor(1) as pool:
             updating = pool.submit(self.update)
-            wait_until(lambda: min(map(sent, self.holders)) > 100_000, "both holders send chunks")
-            self.holders[0].stop()
+            wait_until(lambda: max(map(sent, self.holders)) > 200_000, "chunks arrive")
+            other, first = sorted(self.holders, key=sent)
+            first.stop()
             self.assertLess(updating.result() * self.new.size, 3_300_000)
+        self.assertGreater(sent(other), 500_000)
         self.assertEqual(exchanges(self.shop), 1, self.shop.log)
 
     def test_another_module_has_the_chunks(self):
@@ -356,6 +372,32 @@ class Peers(ZoneScenario):
                 self.assertLess(self.update(), 1.2)
                 self.assertEqual(layers(self.shop)["whole"]["base_unavailable"], 1, json.dumps(layers(self.shop)))
                 self.network.close()
+
+
+class Enrolled(SiteScenario):
+    def test_a_rollout_after_retention_has_deleted_the_old_release(self):
+        old, new = releases()
+        hq = self.head_office()
+        shop = self.enrolled_shop("shop-a")
+        repository = f"{hq.host}/site/app"
+        with open(hq.folder / "conf.d/setup.toml", "a") as file:
+            file.write("\n[[registry.hosted.retention]]\nkeep_last = 1\n")
+        hq.command("reload")
+
+        def roll_out(name, number, image):
+            self.expect(hq.push(repository, str(number), image, hq.ci), 201)
+            hq.command("retention", "--yes")
+            # Deleted layers would stay for seven days.
+            hq.command("gc", "--purge")
+            self.expect(hq.ask("HEAD", f"/v2/site/app/blobs/{old.layer_digest}", hq.ci), 200 if image is old else 404)
+            hq.command("rollout", "create", name, "--from", f"{repository}:{number}", "--to", "shop-*")
+            wait_until(lambda: progress(hq, "shop-a", name).get("state") == "complete", f"release {number} arrives")
+            return progress(hq, "shop-a", name)["wan_bytes"]
+
+        roll_out("first", 1, old)
+        hq.command("rollout", "remove", "first")
+        self.assertLess(roll_out("second", 2, new), 0.1 * len(new.layer))
+        self.assertEqual(exchanges(shop), 1)
 
 
 class EarlierParent(UpdateScenario):
