@@ -119,7 +119,7 @@ struct SimulatedPath {
             guard isRunning else { continue }
             if readClock(forward: forward + base / 2, reverse: reverse + base / 2) { result.readings += 1 }
             for connection in shares.indices {
-                let delivered = step * shares[connection] / roundTrip
+                let delivered = step * shares[connection] / max(roundTrip, (own + other) / capacity)
                 let sample = BackgroundWindow.Sample(
                     connection: connection, bytes: Int(delivered), roundTrip: measuredRoundTrip,
                     segmentSize: 1448)
