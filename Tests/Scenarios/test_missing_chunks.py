@@ -260,7 +260,8 @@ class Peers(ZoneScenario):
         self.network = lab = self.lab()
         office, site = lab.site("office"), lab.site("shop", rate, rate)
         self.holders = [lab.node(f"office{number}", office, programs[0]) for number in range(holders)]
-        self.shops = [lab.node(f"shop{number}", site, programs[1], more, cluster="copies = 1") for number in range(1 + neighbors)]
+        copies = "copies = 1" if neighbors else ""
+        self.shops = [lab.node(f"shop{number}", site, programs[1], more, cluster=copies) for number in range(1 + neighbors)]
         self.shop, self.link = self.shops[0], site.link
         lab.cluster(*self.holders, *self.shops)
         old, new = contents(**options)
