@@ -35,6 +35,10 @@ package struct TransferPace: Sendable {
 
     /// Bytes per second, or nil if the rate is not steady.
     package var rate: Double? {
+        // A peer answers the first requests, for 64 KiB, together. If the rest is late, the link has lost packets.
+        if let first = steps.first, let last, last.bytes < 64 << 10, last.at - first.at >= leastSpan {
+            return Double(last.bytes - first.bytes + 16384) / ((last.at - first.at) / .seconds(1))
+        }
         guard steps.count >= 3, let first = steps.first, let last = steps.last,
             last.at - first.at >= leastSpan
         else { return nil }

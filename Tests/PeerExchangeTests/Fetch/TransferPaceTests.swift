@@ -17,8 +17,13 @@ import Testing
         return nil
     }
 
-    /// Parts of 16 KiB at 1 Mbit/s, after a burst of two.
-    private func slow(_ time: Int) -> Int { time == 0 ? 0 : (2 + time / 131) * 16_384 }
+    /// Parts of 16 KiB at 1 Mbit/s, after a burst of six.
+    private func slow(_ time: Int) -> Int { time == 0 ? 0 : (6 + time / 131) * 16_384 }
+
+    @Test func lateRestOfFirstRequestsShowsSlowLink() throws {
+        let found = try #require(firstRate { $0 < 125 ? 0 : 16_384 })
+        #expect(found.at == 325 && found.rate < 125_000)
+    }
 
     @Test func slowLinkShowsAfterThreeParts() throws {
         let found = try #require(firstRate(bytes: slow))
@@ -31,11 +36,11 @@ import Testing
     }
 
     @Test func bytesThatKeepAClientWaitingAreNoRate() {
-        #expect(firstRate { 32_768 + $0 / 500 * 256 } == nil)
+        #expect(firstRate { 100_000 + $0 / 500 * 256 } == nil)
     }
 
     @Test func slowStartIsNoRate() {
-        #expect(firstRate(roundTrip: 300) { (16_384 << ($0 / 300)) - 16_384 } == nil)
+        #expect(firstRate(roundTrip: 300) { (65_536 << ($0 / 300)) - 65_536 } == nil)
     }
 
     @Test func pauseOfThisNodeRestartsTheObservation() throws {
