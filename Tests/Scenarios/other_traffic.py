@@ -49,6 +49,19 @@ class Transfer:
                 self.received += len(data)
 
 
+def start_pull(pool, node, reference, sent, count):
+    """Returns the future of a pull from a peer once `sent()` has grown by `count`. Until gossip has told the node of the image, a pull fails."""
+    first, deadline = sent(), time.monotonic() + 60
+    pull = pool.submit(node.pull, reference)
+    while sent() < first + count:
+        assert time.monotonic() < deadline, f"the pull does not start: {pull.done() and pull.exception()}"
+        time.sleep(0.1)
+        if pull.done() and pull.exception():
+            time.sleep(1)
+            pull = pool.submit(node.pull, reference)
+    return pull
+
+
 def call_delay(sender, receiver, seconds):
     """Returns the median time in seconds that datagrams take from one machine to the other. A lost one counts as a second."""
     with sender.inside():

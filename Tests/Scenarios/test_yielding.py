@@ -5,8 +5,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
-from harness import wait_until
-from other_traffic import Transfer, call_delay, rate_of
+from other_traffic import Transfer, call_delay, rate_of, start_pull
 from requirements import LATEST, needs_latest
 from test_wan_transport import TransportScenario
 from wan import Shape
@@ -64,10 +63,7 @@ class SendingScenario(ZoneScenario):
         self.site.link.shape(8e6, self.UPLINK, queue=0.3)
         pool = ThreadPoolExecutor(1)
         self.addCleanup(pool.shutdown, wait=False)
-        before = self.site.link.sent
-        pull = pool.submit(self.office.pull, f"app@{image.digest}")
-        wait_until(lambda: self.site.link.sent > before + 300_000 or (pull.done() and pull.result()), "the pull starts")
-        return pull
+        return start_pull(pool, self.office, f"app@{image.digest}", lambda: self.site.link.sent, 300_000)
 
     def transfer(self, sender, receiver):
         return self.enterContext(closing(Transfer(sender.host, receiver.host, public=receiver.host)))

@@ -50,9 +50,7 @@ def measure_sending(run: Run) -> None:
         [office] = lab.join(lab.node("office", lab.site("office")))
         lab.upstream.cut()
         site.link.shape(8 * MBIT, uplink, queue=0.3)
-        before = site.link.sent
-        pool.submit(office.pull, f"app@{image.digest}")
-        wait_for(lambda: site.link.sent > before + MB, "the pull starts", 60)
+        traffic.start_pull(pool, office, f"app@{image.digest}", lambda: site.link.sent, MB)
         rate = pool.submit(traffic.rate_of, lambda: site.link.sent, 5)
         run.record("sending, delay of a call", "ms", 1000 * traffic.call_delay(shop.host, office.host, 5))
         run.record("sending, idle uplink", "share", rate.result() / uplink, better="more")
