@@ -5,6 +5,7 @@
 import os
 import re
 import tempfile
+import time
 import zipfile
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache, partial
@@ -14,7 +15,7 @@ from typing import Any
 from . import families, processes, servers
 from .baseline_cache import cached
 from .peers_run import Run
-from .peers_sources import MBIT, settle
+from .peers_sources import INVENTORY_SECONDS, MB, MBIT, settle
 from .stores import bytes_below
 from .update_pairs import HELD_OUT, TUNED, VERSIONED_PATH, Layers
 
@@ -80,10 +81,13 @@ def crossed(run: Run, publish: Publish, uses_chunks: bool) -> int:
         for number, fetch in enumerate(updates):
             [peer] = lab.join(lab.node(f"office{number}", office))
             fetch(peer)
+            time.sleep(INVENTORY_SECONDS)
             settle(lab.members)
-            before = shop.link.crossed
+            before, from_upstream = shop.link.crossed, lab.upstream.link.sent
             fetch(node)
             total += shop.link.crossed - before
+            if (sent := lab.upstream.link.sent - from_upstream) > MB:
+                run.bench.say(f"the upstream sent {sent} bytes instead of the peer")
             peer.shut_down()
     return total
 
