@@ -144,6 +144,21 @@ final class DeltaDownload: Sendable {
         }
         let used = status.bases ?? []
         try request.accept(used, among: bases)
+        // A sender that lacks the earlier version may have chosen layers that have only a little in common.
+        let chosen = bases.filter { used.contains($0.name.digest) }
+        let difference = { [target] (base: BaseCandidate) in abs(base.size - target.size) }
+        let hasVersion = chosen.contains {
+            $0.rank == .likely || $0.rank == .related && difference($0) <= target.size / 4
+        }
+        let unused = bases.filter { $0.rank == .likely || difference($0) <= target.size / 50 }
+            .map(\.name.digest).filter { !used.contains($0) }
+        if !chosen.isEmpty, !hasVersion, !unused.isEmpty,
+            let found = try await chunks?.findBases()?.choice.bases,
+            let best = found.first(where: { $0.holder != nil }) ?? found.first,
+            unused.contains(best.name.digest), let refusal = MissingBase(.refused(.baseUnavailable))
+        {
+            throw refusal
+        }
         report(.basesChosen)
         let lease = context.store.lease(bases: used)
         defer { withExtendedLifetime(lease) {} }

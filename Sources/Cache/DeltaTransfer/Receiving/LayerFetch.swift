@@ -152,9 +152,15 @@ actor LayerFetch: LayerTransfer {
                 && (!found.bases.isEmpty || found.chunks != nil || target.isUncompressed)
             if mayPace, supply != nil { found.doubtOtherRepositories() }
             candidate = found
-            let areUnlikely =
-                mayPace && !target.isUncompressed && found.bases.allSatisfy { $0.rank == .other }
             let rate = supply?.linkRate
+            // A layer of nearly the same size is probably an earlier version under another name. A peer's plain bytes
+            // still come first if the link is fast, or if the peer is passing on its own download.
+            let seemsRenamed =
+                found.bases.contains { abs($0.size - target.size) <= target.size / 50 }
+                && rate ?? 0 < link.slowRate && supply?.body.following == nil
+            let areUnlikely =
+                mayPace && !target.isUncompressed && !seemsRenamed
+                && found.bases.allSatisfy { $0.rank == .other }
             if mayPace && isOpen || areUnlikely && (supply != nil || found.bases.isEmpty) {
                 // Plain bytes begin at once.
                 handle(.pace(size: target.size, hasOnlyUnlikelyBases: true))
