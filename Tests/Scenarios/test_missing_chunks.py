@@ -307,6 +307,23 @@ class Peers(ZoneScenario):
         self.go_offline()
         self.assertLess(self.update(), 0.1)
 
+    def test_a_neighbor_has_the_chunks_under_another_name(self):
+        self.start(neighbors=1, size=6_000_000)
+        self.network.upstream.add("former", "1", self.old)
+        self.shops[1].pull("former:1")
+        self.go_offline()
+        self.assertLess(self.update(), 0.05)
+
+    def test_chunks_replace_a_delta_against_a_weak_base(self):
+        self.start(size=6_000_000)
+        self.network.upstream.publish("tool:1", contents(6_000_000)[0][:1_500_000])
+        for node in self.shop, *self.holders:
+            node.pull("tool:1")
+        self.shop.pull("app:1")
+        self.go_offline()
+        self.assertLess(self.update(), 0.05)
+        self.assertEqual(exchanges(self.shop), 1)
+
     def test_another_holder_takes_over(self):
         self.start(holders=2, rate=5e6, more=LIMITED, size=5_000_000, added=2_400_000)
         self.shop.pull("app:1")
