@@ -114,7 +114,9 @@ package struct FetchQueue: Sendable {
     /// Returns what a zone needs to know. A zone that found the queue full gets a place behind its end.
     package func answer(for zone: Zone, now: GossipTime) -> ZoneAnswer {
         guard let position = placed.firstIndex(where: { $0.zone == zone }) else {
-            guard self[zone] == nil, placed.count > 4 else { return ZoneAnswer(isContested: isContested) }
+            guard self[zone] == nil, placed.count > 4, placed.count + gathered.count >= Self.zoneLimit else {
+                return ZoneAnswer(isContested: isContested)
+            }
             let spread = zone.text.utf8.reduce(0) { ($0 * 31 + Int($1)) % (placed.count - 2) }
             return answer(at: placed.count + spread, now)
         }
