@@ -94,9 +94,9 @@ class BenchmarksPageTests(unittest.TestCase):
             return {**recorded_results()["cold"], "tables": [table], **fields}
 
         older = {"date": "2000-01-01 00:00 UTC", "machine": {**recorded_results()["cold"]["machine"], "binary": "0" * 64}}
-        results = {"peers/a": case("fast and slow holder", [1.0, 1.0, 1.5]), "peers/b": case("three holders", [0.5], **older)}
+        results = {"peers/a": case("fast and slow holder", [1.0, 1.151, 1.5]), "peers/b": case("three holders", [0.5], **older)}
         page = render(results)["benchmarks.md"]
-        self.assertIn("| 1 ±25% | 1.50 | 3 | 1.15 | met in 2 of 3 rounds |", page)
+        self.assertIn("| 1.15 ±22% | 1.50 | 3 | 1.15 | met in 2 of 3 rounds |", page)
         self.assertIn("| 0.50 |  | 1 | 0.4 | missed |", page)
         self.assertIn("**Missed goals:** three holders: time, by that from one of them.", page)
         self.assertIn("| not measured |  |  | 0.05 |  |", page)

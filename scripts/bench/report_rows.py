@@ -90,10 +90,11 @@ class Row:
         return (min if self.lower_is_better else max)(others, key=self.value)
 
     def verdict(self, goal: float) -> str:
-        """Judges the median, and counts the rounds if only some reach the goal."""
+        """Judges the median as it is printed, and counts the rounds if only some reach the goal."""
 
         def reaches(value: float) -> bool:
-            return value <= goal if self.lower_is_better else value >= goal
+            shown = float(number(value).replace(",", ""))
+            return shown <= goal if self.lower_is_better else shown >= goal
 
         if not reaches(self.value(OURS)):
             return "missed"
