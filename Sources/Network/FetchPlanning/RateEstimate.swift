@@ -28,7 +28,7 @@ package struct RateEstimate: Sendable {
 
         /// Whether the link may be faster, also because TCP's slow start explains the time.
         var mayUnderstate: Bool {
-            isLowerBound || end - start < idleTrip * (Int64.bitWidth - (bytes >> 14).leadingZeroBitCount)
+            isLowerBound || end - start < idleTrip * (Int64.bitWidth - (bytes >> 13).leadingZeroBitCount)
         }
     }
 
