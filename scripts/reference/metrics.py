@@ -25,7 +25,7 @@ another request had started, and otherwise the `peer` or `upstream` from which i
     ("Downloads", "received|link|read|ingests|unverified|stale|early|mismatches", """\
 In the label `from`, `neighbour` is a peer in the same zone. All other sources count as
 [WAN traffic](../bandwidth.md#measure-wan-traffic)."""),
-    ("Layer deltas", "layer", """\
+    ("Layer deltas", "layer|chunk", """\
 [Layer deltas](../bandwidth.md#find-out-why-a-layer-crossed-whole) explains the values of `reason`."""),
     ("Upstreams", "upstream", """\
 The first 63 upstreams have their own series, and the rest share the name `other`. The `kind` of an error is `connect` (no
