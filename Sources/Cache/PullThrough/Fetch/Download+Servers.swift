@@ -26,6 +26,11 @@ extension Download {
         search.servers = servers.filter { mayPassNodes && $0.kind == .upstream }.map {
             coordinator.meter.estimate(ofServer: $0.source.name, $0.kind)
         }
+        // A peer may have been measured while the neighbors shared the link. Its transfer shows whether it is slow.
+        let neighbors = coordinator.peers?.members.count { $0.isNear && $0.isAlive } ?? 0
+        for index in search.servers.indices where !isSlow {
+            search.servers[index].rate = search.servers[index].rate.map { $0 / Double(1 + min(neighbors, 7)) }
+        }
         search.leaseRequest = leaseRequest()
         return search
     }

@@ -10,7 +10,7 @@ import Upstream
 /// The peers continue meanwhile, so a server that is slow or unreachable costs no time.
 struct ServerChallenge: Sendable {
     /// A server is tried only if the peers need at least this many more seconds.
-    private static let worthTrying = 2.0
+    private static let worthTrying = 4.0
     /// A trial requests this share of the missing bytes, within `trialSizes`.
     private static let trialShare: Int64 = 50
     private static let trialSizes: ClosedRange<Int64> = 128 << 10...8 << 20
@@ -52,6 +52,12 @@ struct ServerChallenge: Sendable {
             pace.observe(bytes, now: meter.now)
             // A followed zone sends a piece at a time, and nothing before its first, so only the average is known.
             let elapsed = max((.now - start) / .seconds(1), 0.001)
+            // The connections of several nodes need time to divide their link.
+            if elapsed < 1.5, lag == 0, sharers > 1,
+                download.coordinator.peers?.members.contains(where: { $0.isNear && $0.isAlive }) == true
+            {
+                continue
+            }
             let rate =
                 lag > 0 ? Double(bytes - initial + lag) / elapsed : pace.rate ?? knownShare(after: elapsed)
             guard let observed = observed(rate) else { continue }
@@ -81,7 +87,14 @@ struct ServerChallenge: Sendable {
     }
 
     /// The transfers that may share the link with this one. A server's rate is that of the whole link.
-    private var sharers: Int64 { Int64(max(1, download.coordinator.challenges.load(ordering: .relaxed))) }
+    private var sharers: Int64 {
+        // Downloads that follow a neighbor count too, because that neighbor uses the same link.
+        let large = download.coordinator.runningFlights.count { other in
+            other.proven.current == nil && other.request.size ?? .max > Self.trialSizes.lowerBound
+                && other.state.withLock { $0.isWanted(.now) }
+        }
+        return Int64(max(1, large, download.coordinator.challenges.load(ordering: .relaxed)))
+    }
 
     /// Returns this transfer's share of the rate that was measured earlier. It decides only at the start, for a body
     /// whose size was unknown when its sources were ranked.
