@@ -91,6 +91,7 @@ $upstream_settings
 [cluster]
 listen = "$2:4891"
 ${copies:+copies = $copies}
+${zone_order:+zone_order = $zone_order}
 CONFIGURATION
 }
 

@@ -8,7 +8,8 @@ start_sites() {
     half=$(awk "BEGIN { print $size * 4 / $2 + 2 * $3 / 1000 }")
     line_rate=$2 line_delay=$3 roles=([1]="--zone office --role resolver")
     for number in $(seq 2 $(($1 + 1))); do roles[$number]="--zone shop"; done
-    start_site $(($1 + 1))
+    # These scenarios count the bytes from the head office, so the upstream must not replace it.
+    zone_order='["office", "shop"]' start_site $(($1 + 1))
     shop=($(seq 2 $(($1 + 1))))
     line_rate=""
 }
