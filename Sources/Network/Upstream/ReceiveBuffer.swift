@@ -29,7 +29,8 @@ package enum ReceiveBuffer {
 
     /// Sizes both buffers of a connection that carries a single transfer. Call it on the channel's event loop.
     package static func prepare(_ channel: any Channel, forRate rate: Int64) -> EventLoopFuture<Void> {
-        if let size = socketSize(rate: rate / 4, transfers: 1) { setSocketSize(size, on: channel) }
+        // A buffer that the kernel tunes fills at the speed of the link. A fixed one is too small only for high rates.
+        if rate > 0, rate <= 2 << 20 { setSocketSize(max(16 << 10, Int(rate / 4)), on: channel) }
         return set(on: channel, atMost: rate)
     }
 
