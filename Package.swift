@@ -65,6 +65,7 @@ let base: [Target] = [
     .target(name: "CVersion"),
     library("Support", ["CSHA", "CSodium", "DequeModule", "Logging"], optimized),
     library("Bandwidth", ["Support"], optimized),
+    library("Problems", ["Support", "Logging"], compact),
     library("Certificates", ["Support", "CCipher"], compact),
 ]
 
@@ -241,7 +242,7 @@ let security: [Target] = [
 ]
 
 let fleet: [Target] = [
-    library("FleetModel", ["Support", "Gossip", "Bandwidth", "OCI"]),
+    library("FleetModel", ["Support", "Problems", "Gossip", "Bandwidth", "OCI"]),
     library("FleetPlan", ["Support", "Gossip", "Bandwidth", "FleetModel"]),
     library("FleetUpgrade", ["Support", "Certificates", "OCI"], compact),
     library(
@@ -307,7 +308,8 @@ let node: [Target] = [
     library(
         "StatusReport",
         [
-            "FleetModel", "Support", "Holds", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "Gossip",
+            "FleetModel", "Support", "Problems", "Holds", "Bandwidth", "Deflate", "HTTPFront", "Upstream",
+            "Gossip",
             "ChunkStore",
             "PullThrough", "OCI", "GoModule", "Access", "Routing",
         ]),
@@ -334,7 +336,7 @@ let node: [Target] = [
             "FleetModel",
         ], compact),
     library("ContainerdConfig", ["Support", "Upstream", "Access", "Logging", "NodeConfig"], compact),
-    library("NodeLogging", ["Support", "PullThrough", "NodeConfig", "Logging"]),
+    library("NodeLogging", ["Support", "Problems", "PullThrough", "NodeConfig", "Logging"]),
     library(
         "NodeCluster",
         [
@@ -388,7 +390,7 @@ let topLevel: [Target] = [
     program(
         "EdgeNode",
         [
-            "FleetUpgrade", "PeerExchange",
+            "FleetUpgrade", "PeerExchange", "Problems",
             "HeadOfficeChart",
             "HeadOfficeSetup",
             "SiteClients", "FetchPlanning",
@@ -419,6 +421,7 @@ let testSupport: [Target] = [
     ),
     tests("ModuleTestSupport", ["Support", "Gossip", "GoModule", "ServerTesting"]),
     tests("NodeTestSupport", ["Support"]),
+    tests("ProblemTestSupport", ["Problems", "Logging"]),
     tests(
         "ProxyTestSupport",
         [

@@ -100,9 +100,9 @@ struct LogOutputTests {
         let logger = output.logger("go")
         logger.error("no alarm")
         for number in 0..<25 { logger.critical("alarm \(number)") }
-        #expect(output.alarms.count == 20)
-        #expect(output.alarms.first?.hasSuffix("alarm 5") == true)
-        #expect(output.alarms.last?.hasSuffix("alarm 24") == true)
+        #expect(output.problems.latest.alarms.count == 20)
+        #expect(output.problems.latest.alarms.first?.problem.text == "alarm 5")
+        #expect(output.problems.latest.alarms.last?.problem.text == "alarm 24")
     }
 
     @Test func levelChangeAppliesToExistingLoggers() {

@@ -177,6 +177,8 @@ struct FleetComponents: Sendable {
         node.site?.rollouts = [:]
         health.version = node.version
         health.alarms = node.alarms.count
+        health.activeProblems = node.activeProblems
+        health.alarmDetails = node.alarmDetails
         health.storeLimit = storeLimit
         health.storeBytes = node.notReadyBecause == nil ? node.store.bytes : nil
         health.servedBytes = Int64(report.traffic.servedBytes)

@@ -338,5 +338,6 @@ package final class Node: Sendable {
         // The next node creates its socket only after it has the store's lock, which this one still holds.
         ControlSocket(in: folder).remove()
         await parts.close()
+        parts.persistent.output.problems.removeSources()
     }
 }

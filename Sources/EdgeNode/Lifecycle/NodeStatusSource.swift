@@ -9,6 +9,7 @@ import NodeConfig
 import NodeHealth
 import NodeLogging
 import OCIClient
+import Problems
 import PullThrough
 import Replication
 import StatusReport
@@ -126,7 +127,7 @@ final class NodeStatusSource: StatusSource {
 
     func follows(_ clients: PlainClients) { plainClients.withLock { $0 = clients } }
 
-    func alarmsSeen(until time: String) { output.alarmsSeen(until: time) }
+    func alarmsSeen(until time: String) { output.problems.acknowledge(until: time) }
 
     func status() async -> NodeStatus {
         async let survival = cluster?.survival()
@@ -147,14 +148,21 @@ final class NodeStatusSource: StatusSource {
             status.notReadyBecause = status.notReadyBecause ?? "cannot read the store: \(error)"
         }
         status.aloneBecause = standaloneReason.withLock { $0 }
-        status.alarms = output.alarms
+        let snapshot = await output.problems.snapshot()
+        status.activeProblems = snapshot.problems
+        status.alarmDetails = snapshot.alarms.map(\.problem)
+        status.alarms = snapshot.alarms.map(\.line)
         let checks = asked.withLock { $0 }.checks()
         let others = await [
             guaranteeCheck(), hostedSpace.check(), containerdCheck(), HeadOfficeReport.check(),
             restarts.withLock { $0 }?.membership.check,
         ].compactMap(\.self)
         if !checks.isEmpty || !others.isEmpty { status.checks = checks + others }
-        await fleet.complete(&status, joinProblems: restarts.withLock { $0 }?.problems ?? [])
+        let ofSite = snapshot.bySource.flatMap { source, problems in
+            if case .site = source { problems.errors } else { [Problem]() }
+        }
+        let joinProblems = restarts.withLock { $0 }?.problems ?? []
+        await fleet.complete(&status, joinProblems: joinProblems + ofSite.mostSevereFirst.map(\.description))
         return status
     }
 

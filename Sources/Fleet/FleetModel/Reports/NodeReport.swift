@@ -1,4 +1,5 @@
 import Gossip
+import Problems
 import Support
 
 /// What a node tells the head office about itself (Sources/Gossip/wire-formats.md).
@@ -20,6 +21,10 @@ package struct NodeReport: Sendable, Equatable {
         package var alarms = 0
         /// The most important problem or alarm.
         package var problem: String?
+        /// The present problems, the most severe first. Nil from release 0.5.0 and earlier, as is `alarmDetails`.
+        package var activeProblems: [Problem]?
+        /// The unacknowledged alarms, oldest first.
+        package var alarmDetails: [Problem]?
         /// The pulls that have failed recently. Nil from release 0.4.0 and earlier.
         package var failedPulls: [FailedPull]?
 

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Logging
 import NodeConfig
+import Problems
 import Synchronization
 
 /// The destination and log level that all loggers of the process share.
@@ -9,12 +10,10 @@ package final class LogOutput: Sendable {
     package static let accessLabel = "http"
 
     package let recent = RecentLog()
+    package let problems = ProblemRegistry()
     private let writer: LineWriter
     private let format: Mutex<LogFormat>
     private let least: Mutex<Logger.Level>
-    private let remembered = Mutex<[String]>([])
-    /// The number of most recent alarms to keep.
-    private static let alarmLimit = 20
 
     package init(format: LogFormat, level: Logger.Level, sink: any LineSink) {
         self.format = Mutex(format)
@@ -60,9 +59,8 @@ package final class LogOutput: Sendable {
     }
 
     fileprivate func write(_ event: LogEvent, label: String, metadata: Logger.Metadata) {
-        if event.level == .critical {
-            let alarm = "\(Timestamp.text(Date())) \(event.message)"
-            remembered.withLock { $0 = $0.suffix(Self.alarmLimit - 1) + [alarm] }
+        if event.level == .critical, metadata[ProblemReporter.codeField] == nil {
+            problems.raiseAlarm(Problem(.unclassifiedAlarm, ["reason": "\(event.message)"]))
         }
         let fields = metadata.sorted { $0.key < $1.key }.map { ($0.key, "\($0.value)") }
         writer.append(
@@ -79,14 +77,6 @@ package final class LogOutput: Sendable {
         recent.append(line, persists: level >= .info)
     }
 
-    /// The most recent critical messages since startup, which an operator must not miss.
-    package var alarms: [String] { remembered.withLock { $0 } }
-
-    /// Clears the alarms up to `time`, a timestamp in the format that each alarm starts with.
-    package func alarmsSeen(until time: String) {
-        remembered.withLock { $0.removeAll { $0.prefix(Timestamp.length) <= time } }
-    }
-
     /// Blocks until all logged lines are written. Do not call it on an event loop.
     package func flush() {
         writer.flush()
@@ -95,11 +85,13 @@ package final class LogOutput: Sendable {
 }
 
 /// Forwards each event to the node's `LogOutput`.
-package struct NodeLogHandler: LogHandler {
+package struct NodeLogHandler: ProblemLogHandler {
     package let label: String
     package let output: LogOutput
     var own: Logger.Level?
     package var metadata: Logger.Metadata = [:]
+
+    package var registry: ProblemRegistry { output.problems }
 
     /// The output's level, unless this logger was given one of its own.
     package var logLevel: Logger.Level {

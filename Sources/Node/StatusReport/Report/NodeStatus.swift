@@ -1,5 +1,6 @@
 import FoundationEssentials
 import OCI
+import Problems
 import PullThrough
 import Support
 import Upstream
@@ -45,6 +46,10 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     /// Problems that need an operator's attention, such as a mismatch, a nearly full disk or an expiring
     /// certificate.
     public var alarms: [String]
+    /// All present problems, the most severe first. Nil from release 0.5.0 and earlier, as is `alarmDetails`.
+    package var activeProblems: [Problem]?
+    /// The entries of `alarms`, in the same order.
+    package var alarmDetails: [Problem]?
 
     public struct Store: Sendable, Codable, Equatable {
         /// The disk space used, in bytes.

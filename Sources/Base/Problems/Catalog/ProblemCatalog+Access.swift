@@ -1,0 +1,5 @@
+extension ProblemCatalog {
+    static let access = Section(
+        title: "Access and verification",
+        codes: [])
+}

@@ -1,0 +1,5 @@
+extension ProblemCatalog {
+    static let clients = Section(
+        title: "Clients",
+        codes: [])
+}

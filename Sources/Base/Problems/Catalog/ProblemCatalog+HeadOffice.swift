@@ -1,0 +1,5 @@
+extension ProblemCatalog {
+    static let headOffice = Section(
+        title: "The head office",
+        codes: [])
+}

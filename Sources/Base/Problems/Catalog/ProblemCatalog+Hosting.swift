@@ -1,0 +1,5 @@
+extension ProblemCatalog {
+    static let hosting = Section(
+        title: "Hosted content",
+        codes: [])
+}

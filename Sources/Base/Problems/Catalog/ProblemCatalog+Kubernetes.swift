@@ -1,0 +1,5 @@
+extension ProblemCatalog {
+    static let kubernetes = Section(
+        title: "Clusters and Kubernetes",
+        codes: [])
+}

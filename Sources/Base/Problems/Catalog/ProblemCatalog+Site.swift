@@ -1,0 +1,5 @@
+extension ProblemCatalog {
+    static let site = Section(
+        title: "Rollouts and kept images",
+        codes: [])
+}

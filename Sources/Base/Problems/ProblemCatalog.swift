@@ -1,0 +1,17 @@
+/// All codes of problems. Each file in `Catalog` declares one section.
+package enum ProblemCatalog {
+    package struct Section: Sendable {
+        package let title: String
+        package let codes: [ProblemCode]
+    }
+
+    package static let sections: [Section] = [
+        node, access, hosting, kubernetes, site, link, clients, headOffice, fleet,
+    ]
+
+    package static var codes: [ProblemCode] { sections.flatMap(\.codes) }
+
+    private static let byName = Dictionary(codes.map { ($0.name, $0) }) { first, _ in first }
+
+    package static func code(named name: String) -> ProblemCode? { byName[name] }
+}
