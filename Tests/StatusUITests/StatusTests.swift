@@ -149,8 +149,8 @@ struct StatusTests {
         #expect(response.headers["Content-Type"] == "text/html; charset=utf-8")
         #expect(response.headers["Content-Security-Policy"]?.contains("default-src 'none'") == true)
         for part in [
-            "1.2&lt;3&gt;", "up 1 h 6 min", "5.0 MiB", "of 10.0 GiB", "7 objects", "spare", "down",
-            "refused &lt;b&gt;", "go/x@v1.zip", "disk &amp; more", "no requests yet",
+            "1.2&lt;3&gt;", "up 1 h 6 min", "5.0 MiB", "of 10.0 GiB", "7 objects", "spare",
+            "DOWN, refused &lt;b&gt;", "go/x@v1.zip", "disk &amp; more", "no requests yet",
         ] {
             #expect(text.contains(part), "\(part)")
         }

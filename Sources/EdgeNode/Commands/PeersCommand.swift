@@ -3,6 +3,7 @@ import FoundationEssentials
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import StatusUI
 import Support
 
 struct PeersCommand: AsyncParsableCommand {
@@ -54,32 +55,37 @@ struct PeersCommand: AsyncParsableCommand {
         return report
     }
 
+    /// The table of members. Its first row is this node, for which the subject is nil.
+    private static func members(_ report: ClusterSummary) -> Table {
+        typealias MemberColumn = Table.Column<PeerSummary?>
+        func column(_ heading: String, own: String, _ text: @escaping (PeerSummary) -> String) -> MemberColumn
+        {
+            .plain(heading) { $0.map(text) ?? own }
+        }
+        var columns = [
+            column("name", own: report.name ?? "-") { $0.name ?? "-" },
+            column("node", own: short(report.node) + " *") { short($0.node) },
+            column("address", own: report.address) { $0.address },
+            column("zone", own: report.zone) { $0.zone },
+            column("state", own: "this node") { $0.state + ($0.penalizedFor == nil ? "" : " (penalized)") },
+        ]
+        // The table of sources has the round trips, if the node reports it.
+        if report.sources == nil {
+            columns.append(column("RTT", own: "") { $0.roundTrip.map(SourceText.milliseconds) ?? "-" })
+        }
+        columns += [
+            column("objects", own: "\(report.holds)") { "\($0.holds)" },
+            column("in", own: "") { ByteSize.rounded(Int64(clamping: $0.bytesIn)) },
+            column("out", own: "") { ByteSize.rounded(Int64(clamping: $0.bytesOut)) },
+            column("roles", own: report.roles.joined(separator: ",")) { $0.roles.joined(separator: ",") },
+        ]
+        let subjects: [PeerSummary?] = [nil] + report.peers
+        return Table(subjects, in: .text, columns)
+    }
+
     static func table(_ report: ClusterSummary) -> [String] {
-        var rows = [["NAME", "NODE", "ADDRESS", "ZONE", "STATE", "RTT", "OBJECTS", "IN", "OUT", "ROLES"]]
-        rows.append([
-            report.name ?? "-", short(report.node) + " *", report.address, report.zone, "this node", "",
-            "\(report.holds)", "",
-            "",
-            report.roles.joined(separator: ","),
-        ])
-        for peer in report.peers {
-            rows.append([
-                peer.name ?? "-", short(peer.node), peer.address, peer.zone,
-                peer.state + (peer.penalizedFor == nil ? "" : " (penalized)"),
-                peer.roundTrip.map(SourceText.milliseconds) ?? "-", "\(peer.holds)",
-                ByteSize.rounded(Int64(clamping: peer.bytesIn)),
-                ByteSize.rounded(Int64(clamping: peer.bytesOut)),
-                peer.roles.joined(separator: ","),
-            ])
-        }
-        var lines: [String]
-        if let sources = report.sources {
-            // The round trips are in the table of sources.
-            for index in rows.indices { rows[index].remove(at: 5) }
-            lines = TextTable.lines(rows) + [""] + SourceText.table(sources)
-        } else {
-            lines = TextTable.lines(rows)
-        }
+        var lines = members(report).lines
+        if let sources = report.sources { lines += SourceText.table(sources).paragraph }
         for peer in report.peers {
             if let what = peer.penalizedFor { lines.append("\(short(peer.node)) is penalized: \(what)") }
             if peer.gossipOverTCP == true {
@@ -110,7 +116,5 @@ struct PeersCommand: AsyncParsableCommand {
         return lines
     }
 
-    private static func short(_ node: String) -> String {
-        String(node.split(separator: ":").last?.prefix(12) ?? "")
-    }
+    private static func short(_ node: String) -> String { Table.abbreviated(key: node) }
 }

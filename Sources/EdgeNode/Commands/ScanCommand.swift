@@ -1,7 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import StatusReport
-import Support
+import StatusUI
 
 struct ScanCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -19,10 +19,7 @@ struct ScanCommand: AsyncParsableCommand {
         if json {
             try FleetText.show(json: report)
         } else {
-            let rows = ([ScanReport.columns.map { $0.uppercased() }] + report.rows).map {
-                $0.map { TerminalText.line($0) }
-            }
-            if rows.count > 1 { for line in TextTable.lines(rows) { Terminal.show(line) } }
+            Table.scan(report, in: .text).lines.forEach(Terminal.show)
             Terminal.show(report.summary)
         }
         if report.databaseModified == nil { throw ExitCode(69) }

@@ -1,21 +1,24 @@
 import NodeConfig
 import StatusReport
+import StatusUI
 import Support
 
 /// Formats sources and their measurements for `edgenode peers` and `why`.
 enum SourceText {
     /// The table of all sources, in their order.
-    static func table(_ sources: [SourceSummary]) -> [String] {
-        TextTable.lines(
-            [["ORDER", "SOURCE", "WHERE", "RTT", "RATE", "MEASURED", "RULE"]]
-                + sources.enumerated().map { position, source in
-                    [
-                        "\(position + 1)", source.name, place(of: source),
-                        source.rtt.map(milliseconds) ?? "-",
-                        source.rate.map(rate) ?? "not measured", source.age.map(age) ?? "",
-                        rule(of: source) ?? "",
-                    ]
-                })
+    static func table(_ sources: [SourceSummary]) -> Table {
+        Table(
+            sources.enumerated(), in: .text,
+            [
+                .plain("order") { "\($0.offset + 1)" },
+                .plain("source") { $0.element.name },
+                .plain("where") { place(of: $0.element) },
+                .plain("RTT") { $0.element.rtt.map(milliseconds) ?? "-" },
+                .plain("rate") { $0.element.rate.map(rate) ?? "not measured" },
+                .plain("measured") { $0.element.age.map(age) ?? "" },
+                .plain("rule") { rule(of: $0.element) ?? "" },
+            ]
+        )
     }
 
     /// Returns a heading for a layer or a zip, and its lines.

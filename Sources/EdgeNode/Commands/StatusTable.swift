@@ -2,6 +2,7 @@ import FleetModel
 import NodeConfig
 import Prefetch
 import StatusReport
+import StatusUI
 import Support
 import Warming
 
@@ -12,8 +13,7 @@ enum StatusTable {
     static func lines(_ report: NodeStatusReport) -> [String] {
         let node = report.node
         let rows = [overview(report), traffic(report), content(node), activity(node), health(node)].joined()
-        let width = rows.map(\.0.count).max() ?? 0
-        return rows.map { $0.0.padded(to: width + 2) + $0.1 }
+        return TextTable.lines(rows.map { [$0.0, $0.1] })
     }
 
     private static func overview(_ report: NodeStatusReport) -> [Row] {

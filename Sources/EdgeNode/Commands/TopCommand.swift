@@ -3,6 +3,7 @@ import Glibc
 import NodeConfig
 import Prefetch
 import StatusReport
+import StatusUI
 import Support
 import Warming
 
@@ -66,13 +67,9 @@ enum TopTable {
     static func lines(_ report: NodeStatusReport, before: NodeStatusReport?, seconds: Double?)
         -> [String]
     {
-        let (node, traffic) = (report.node, report.traffic)
-        // A restart resets the node's counters.
-        let before = before.flatMap { $0.node.uptimeSeconds <= node.uptimeSeconds ? $0 : nil }
-        func rate(_ now: Int, _ then: Int?) -> String {
-            guard let then, let seconds, seconds > 0 else { return "-" }
-            return ByteSize.rounded(Int64(Double(max(0, now - then)) / seconds)) + "/s"
-        }
+        let node = report.node
+        let traffic = report.traffic
+        let baseline = before.flatMap { RateBaseline($0, secondsBefore: seconds ?? 0, report) }
         var lines = [
             "edgenode \(node.version), up \(DurationText.text(.seconds(node.uptimeSeconds)))"
                 + (node.notReadyBecause.map { ", NOT READY: \($0)" } ?? ""),
@@ -82,55 +79,17 @@ enum TopTable {
             "store \(ByteSize.rounded(node.store.bytes))"
                 + (node.store.capacity > 0 ? " of \(ByteSize.rounded(node.store.capacity))" : "")
                 + ", \(pluralize(node.store.objects, "object")), \(pluralize(node.store.references, "name"))",
-            "",
         ]
         if let words = traffic.lineWords(ByteSize.rounded) {
             let limit = traffic.lineLimit.map { " (limit \(ByteRate.text(Int64($0))))" } ?? ""
             func count(_ traffic: Traffic) -> Int { traffic.linkBytes ?? traffic.lineBytes ?? 0 }
-            let pace = rate(count(traffic), before.map { count($0.traffic) })
+            let pace =
+                baseline.flatMap { $0.byteRate(count(traffic), count($0.report.traffic), in: .text) } ?? "-"
             lines.insert("WAN traffic \(words), now \(pace)\(limit)", at: 2)
         }
-        var rows = [["FROM", "RESPONSES", "RESPONSES/S", "BYTES", "BYTES/S"]]
-        for share in traffic.bySource {
-            let then = before?.traffic.bySource.first { $0.source == share.source }
-            let answers = then.flatMap { then in
-                seconds.map { (Double(max(0, share.answers - then.answers)) / $0).formatted(decimals: 1) }
-            }
-            rows.append([
-                share.source, "\(share.answers)", answers ?? "-", ByteSize.rounded(Int64(share.bytes)),
-                rate(share.bytes, then?.bytes),
-            ])
-        }
-        lines += TextTable.lines(rows)
-        if let peers = node.peers {
-            rows = [["MEMBER", "ADDRESS", "ZONE", "STATE", "RTT", "IN", "IN/S", "OUT", "OUT/S"]]
-            for peer in peers {
-                let then = before?.node.peers?.first { $0.node == peer.node }
-                rows.append([
-                    peer.name ?? String(peer.node.split(separator: ":").last?.prefix(12) ?? ""), peer.address,
-                    peer.zone,
-                    peer.state, peer.roundTripMilliseconds.map { "\($0.formatted(decimals: 1)) ms" } ?? "-",
-                    ByteSize.rounded(Int64(clamping: peer.receivedBytes)),
-                    rate(Int(clamping: peer.receivedBytes), then.map { Int(clamping: $0.receivedBytes) }),
-                    ByteSize.rounded(Int64(clamping: peer.sentBytes)),
-                    rate(Int(clamping: peer.sentBytes), then.map { Int(clamping: $0.sentBytes) }),
-                ])
-            }
-            lines += [""] + TextTable.lines(rows)
-        }
-        if !node.inFlight.isEmpty {
-            rows = [["FETCHING", "RECEIVED", "TOTAL", "RATE", "READERS"]]
-            for download in node.inFlight {
-                let then = before?.node.inFlight.first { $0.name == download.name }
-                rows.append([
-                    short(download.name), ByteSize.rounded(download.receivedBytes),
-                    download.totalBytes.map(ByteSize.rounded) ?? "?",
-                    rate(Int(download.receivedBytes), then.map { Int($0.receivedBytes) }),
-                    "\(download.readers)",
-                ])
-            }
-            lines += [""] + TextTable.lines(rows)
-        }
+        lines += Table.responses(traffic, since: baseline, in: .text).paragraph
+        lines += Table.peers(node.peers ?? [], since: baseline, in: .text).paragraph
+        lines += Table.downloads(node.inFlight, since: baseline, in: .text).paragraph
         let warming = (node.warming ?? []).filter { $0.progress != nil }
         if !warming.isEmpty {
             lines += [""]
@@ -142,11 +101,5 @@ enum TopTable {
         if !down.isEmpty { lines += [""] + down.map { "upstream DOWN  \($0.configuredURL) \($0.detail)" } }
         if !node.alarms.isEmpty { lines += [""] + node.alarms.map { "ALARM  \($0)" } }
         return lines
-    }
-
-    /// Abbreviates the digest in a name, so that it fits on the line.
-    private static func short(_ name: String) -> String {
-        guard let colon = name.lastIndex(of: ":"), name[..<colon].hasSuffix("@sha256") else { return name }
-        return String(name[...colon] + name[name.index(after: colon)...].prefix(12))
     }
 }

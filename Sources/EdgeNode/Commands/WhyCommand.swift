@@ -5,6 +5,7 @@ import Holds
 import NodeConfig
 import NodeLogging
 import StatusReport
+import StatusUI
 import Support
 
 struct WhyCommand: AsyncParsableCommand {
@@ -83,11 +84,7 @@ enum ExplanationText {
                 "\(time(failure.at, now)): \(failure.status) \(failure.reason)"
                     + (failure.name == account.name ? "" : " (\(failure.name))")
             })
-        let width = rows.map(\.0.count).max() ?? 0
-        return [account.name]
-            + rows.map { head, text in
-                "  \(head.padded(to: width))  \(text)"
-            }
+        return [account.name] + TextTable.lines(rows.map { [$0.0, $0.1] }).map { "  " + $0 }
     }
 
     private static func cached(_ account: ContentExplanation) -> String {
@@ -98,6 +95,7 @@ enum ExplanationText {
     }
 
     private static func time(_ time: Date, _ now: Date) -> String {
-        "\(ContentTable.span(since: time, now)) (\(Timestamp.text(time).prefix(16))Z)"
+        let age = Table.roughAge(seconds: Int64(now.timeIntervalSince(time)))
+        return "\(age) (\(Timestamp.text(time).prefix(16))Z)"
     }
 }

@@ -1,5 +1,6 @@
 import FleetModel
 import Glibc
+import StatusUI
 import Support
 
 /// Formats lists that grow with the fleet. Each list says what it leaves out.
@@ -35,12 +36,13 @@ struct FleetLayout {
     }
 
     /// - Parameter state: the word by which the sites that are left out are counted.
-    func table<Site>(_ head: [String], _ sites: [Site], state: (Site) -> String, row: (Site) -> [String])
-        -> [String]
-    {
-        guard !sites.isEmpty else { return [] }
+    /// - Parameter table: makes the table of the sites that are shown.
+    func lines(
+        ofSites sites: [FleetStatus.Site], state: (FleetStatus.Site) -> String,
+        table: (ArraySlice<FleetStatus.Site>) -> Table
+    ) -> [String] {
         let shown = sites.prefix(isShortened ? Self.rowLimit : .max)
-        let lines = TextTable.lines([head] + shown.map(row))
+        let lines = table(shown).lines
         let rest = sites.dropFirst(shown.count).map(state)
         guard !rest.isEmpty else { return lines }
         let counts = Dictionary(rest.map { ($0, 1) }, uniquingKeysWith: +).sorted { $0.key < $1.key }

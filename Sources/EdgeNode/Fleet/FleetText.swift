@@ -3,10 +3,9 @@ import FleetModel
 import FoundationEssentials
 import Glibc
 import NodeConfig
-import Prefetch
 import StatusReport
+import StatusUI
 import Support
-import Warming
 
 /// Formats the fleet's status for a terminal.
 enum FleetText {
@@ -18,55 +17,31 @@ enum FleetText {
 
     /// The problems, and then the sites with the most urgent first.
     static func sites(_ fleet: FleetStatus, _ layout: FleetLayout = FleetLayout()) -> [String] {
-        func size(_ bytes: Int64?) -> String { bytes.map(ByteSize.rounded) ?? "unknown" }
         var summary =
             layout.lines(of: ProblemGroup.problems(at: fleet.sites), noun: "problem")
             + layout.lines(of: ProblemGroup.failedPulls(at: fleet.sites), noun: "failed pull")
         if !summary.isEmpty || fleet.sites.contains(where: { $0.state != .ok }) {
             summary = [fleet.stateSummary] + summary + [""]
         }
-        let head =
-            ["SITE", "STATE", "LAST SEEN", "EDGENODE", "STORE", "WAN", "SAVED", "ALARMS"]
-            + fleet.rollouts.map(\.name)
-        let sites = FleetStatus.State.allCases.flatMap { state in fleet.sites.filter { $0.state == state } }
-        let table = layout.table(head, sites, state: \.state.rawValue) { site in
-            let rollouts = fleet.rollouts.map { rollout -> String in
-                guard let progress = site.rollouts[rollout.name] else { return "-" }
-                return ([progress.label] + progress.facts(in: rollout)).joined(separator: ", ")
-            }
-            let limit = site.total(\.storeLimit).map { " of \(size($0))" } ?? ""
-            return [
-                site.name, state(of: site), age(site.lastSeenSeconds), site.versions.joined(separator: ","),
-                size(site.total(\.storeBytes)) + limit,
-                site.usage?.text(size: ByteSize.rounded, time: WarmProgress.time) ?? "unknown",
-                size(site.usage?.savedBytes), site.lastSeenSeconds == nil ? "unknown" : "\(site.alarms)",
-            ] + rollouts
+        let table = layout.lines(ofSites: fleet.sites.mostUrgentFirst, state: \.state.rawValue) {
+            Table.sites($0, rollouts: fleet.rollouts, in: .text)
         }
         return summary + table
     }
 
     static func candidates(_ candidates: [FleetStatus.Candidate]) -> [String] {
         guard !candidates.isEmpty else { return [] }
-        let rows = candidates.map {
-            [
-                $0.site, $0.name, $0.address ?? "-", age($0.lastSeenSeconds),
-                $0.labels.isEmpty ? "-" : $0.labels.joined(separator: ","), $0.key,
-            ]
-        }
         return ["", "These nodes are not in the site list, so they do not count and get no rollouts:"]
-            + TextTable.lines([["CANDIDATE", "NODE", "ADDRESS", "LAST SEEN", "LABELS", "KEY"]] + rows)
+            + Table.candidates(candidates, in: .text).lines
             + ["If one is yours, run: sudo edgenode site adopt CANDIDATE --node KEY"]
     }
 
     static func refused(_ nodes: [FleetStatus.RefusedNode]) -> [String] {
         guard !nodes.isEmpty else { return [] }
-        let rows = nodes.map {
-            [$0.site, $0.name, $0.address ?? "-", age($0.lastSeenSeconds), $0.awaited ? "yes" : "no", $0.key]
-        }
         return [
             "", "The site list does not know the logins of these nodes. Rollouts wait for the awaited ones:",
         ]
-            + TextTable.lines([["REFUSED", "NODE", "ADDRESS", "LAST SEEN", "AWAITED", "KEY"]] + rows)
+            + Table.refusedNodes(nodes, in: .text).lines
             + [
                 "If one is yours, check its address and run: sudo edgenode site adopt REFUSED --node KEY",
                 "To dismiss one, run: sudo edgenode fleet forget KEY",
@@ -77,9 +52,8 @@ enum FleetText {
         guard let recovery else { return [] }
         var lines: [String] = []
         if !recovery.pending.isEmpty {
-            let rows = recovery.pending.map { [$0.id, $0.returnedBy, $0.description] }
             lines += ["", "Sites have returned these changes. A removal suspends access until you decide:"]
-            lines += TextTable.lines([["ID", "RETURNED BY", "CHANGE"]] + rows)
+            lines += Table.returnedChanges(recovery.pending, in: .text).lines
             lines += [
                 "If you made a change, run: sudo edgenode fleet approve ID",
                 "Otherwise run: sudo edgenode fleet reject ID",
@@ -88,22 +62,8 @@ enum FleetText {
         return lines + [recovery.refusalProblem, recovery.notice].compactMap(\.self).flatMap { ["", $0] }
     }
 
-    private static func state(of site: FleetStatus.Site) -> String {
-        site.state.rawValue
-            + (site.nodes.isEmpty ? " (not joined)" : site.enrolled == false ? " (not enrolled)" : "")
-    }
-
     static func rollouts(_ rollouts: [FleetStatus.Summary]) -> [String] {
-        TextTable.lines(
-            [["NAME", "REVISION", "CREATED", "TARGETS", "COMPLETE", "FAILED"]]
-                + rollouts.map { rollout in
-                    [
-                        rollout.name, rollout.label(ofRevision: rollout.revision),
-                        age(max(0, Int(time(nil)) - Int(rollout.created))),
-                        rollout.delivery.targets.map(\.rawValue).joined(separator: " "),
-                        "\(rollout.complete) of \(rollout.sites)", "\(rollout.states["failed"] ?? 0)",
-                    ]
-                })
+        Table.rollouts(rollouts, now: Int64(time(nil)), in: .text).lines
     }
 
     /// The failures, and then the sites with the most urgent first.
@@ -121,23 +81,11 @@ enum FleetText {
         let problems =
             layout.lines(of: failures, noun: "failure", details: output)
             + layout.lines(of: ProblemGroup.failedPulls(at: status.targets), noun: "failed pull")
-        let sites = RolloutProgress.State.allCases.flatMap { state in
-            let sites = status.sites.filter { $0.progress.state == state }
-            return sites.filter(\.offline) + sites.filter { !$0.offline }
-        }
-        let table = layout.table(
-            ["SITE", "ACTIVE", "CLIENTS PULLED", "LAST SEEN", "STATE"], sites,
-            state: \.progress.state.rawValue
-        ) { site in
-            var progress = site.progress
-            // The reason is listed above the table.
-            if progress.state == .failed { progress.detail = nil }
-            return [
-                site.name, progress.activeLabel(in: status.rollout), progress.clientsLabel,
-                age(site.lastSeenSeconds) + (site.offline ? " (offline)" : ""),
-                progress.summary(time: WarmProgress.time),
-            ]
-        }
+        let rollout = status.rollout
+        let table = layout.lines(
+            ofSites: rollout.mostUrgentFirst(status.targets),
+            state: { rollout.progress(at: $0).state.rawValue },
+            table: { Table.targets($0, of: rollout, in: .text) })
         return head + (problems.isEmpty ? [] : problems + [""]) + table
     }
 
@@ -180,10 +128,6 @@ enum FleetText {
         guard let seconds = rollout.canarySecondsLeft else { return text }
         // Whole minutes keep the log of `rollout wait` short.
         return text + ", \(pluralize((seconds - 1) / 60 + 1, "minute")) of canary time left"
-    }
-
-    private static func age(_ seconds: Int?) -> String {
-        seconds.map { "\(WarmProgress.time($0)) ago" } ?? "never"
     }
 }
 

@@ -2,21 +2,13 @@ import FleetHeadOffice
 import FleetModel
 import NodeConfig
 import StatusReport
+import StatusUI
 import Support
 
 /// Formats the revisions of a rollout for a terminal.
 enum RevisionText {
     static func history(_ history: RolloutHistory) -> [String] {
-        let rows = history.revisions.map { revision -> [String] in
-            let restores = revision.restores.map { "restores \($0): " } ?? ""
-            return [
-                "\(revision.revision)", isoTime(revision.created), revision.author ?? "unknown",
-                revision.outcome.label,
-                history.restorable.contains(revision.revision) ? "yes" : "-",
-                restores + (history.diff(of: revision)?.summary ?? "unknown"),
-            ]
-        }
-        return TextTable.lines([["REVISION", "CREATED", "BY", "OUTCOME", "RESTORABLE", "CHANGES"]] + rows)
+        Table.history(history, in: .text).lines
     }
 
     static func details(_ name: String, _ revision: RolloutHistory.Revision) -> [String] {
@@ -39,7 +31,7 @@ enum RevisionText {
         let modules = revision.values(of: .module).sorted { $0.key < $1.key }
         let shown = modules.prefix(20)
         var lines = indented(
-            images.map { [$0.key, abbreviated($0.value)] } + shown.map { [$0.key, $0.value] })
+            images.map { [$0.key, Table.abbreviated(digests: $0.value)] } + shown.map { [$0.key, $0.value] })
         if modules.count > shown.count {
             lines.append("  and \(modules.count - shown.count) more; --json lists all")
         }
@@ -50,16 +42,7 @@ enum RevisionText {
 
     static func changes(_ diff: RolloutDiff?) -> [String] {
         guard let diff, let base = diff.base, !diff.changes.isEmpty else { return [] }
-        let rows = diff.changes.map { change -> [String] in
-            let values = [change.old, change.new].compactMap(\.self).map {
-                change.kind == .image ? abbreviated($0) : $0
-            }
-            return [
-                change.action.rawValue, change.name,
-                change.name == "--settings" ? "" : values.joined(separator: " -> "),
-            ]
-        }
-        return ["changes since revision \(base)"] + indented(rows)
+        return ["changes since revision \(base)"] + indented(Table.changes(diff, in: .text).texts)
     }
 
     static func estimate(_ estimate: TransferEstimate, sites: Int) -> [String] {
@@ -74,10 +57,6 @@ enum RevisionText {
     }
 
     private static func indented(_ rows: [[String]]) -> [String] {
-        rows.isEmpty ? [] : TextTable.lines(rows).map { "  " + $0 }
-    }
-
-    private static func abbreviated(_ digests: String) -> String {
-        digests.split(separator: " ").map { $0.prefix("sha256:".count + 12) }.joined(separator: " ")
+        TextTable.lines(rows).map { "  " + $0 }
     }
 }

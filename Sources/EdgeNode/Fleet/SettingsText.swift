@@ -1,4 +1,5 @@
 import FleetHeadOffice
+import StatusUI
 import Support
 
 /// Formats the settings of sites for a terminal.
@@ -31,18 +32,32 @@ enum SettingsText {
             !settings.values.isEmpty
                 || settings.nodes.contains(where: { [.pending, .reverted].contains($0.state) })
         else { return [] }
-        let values: [[String]] = settings.values.map { value in
-            let text =
-                value.value.count > valueWidth ? value.value.prefix(valueWidth - 3) + "..." : value.value
-            let nodes =
-                value.overriddenBy.isEmpty ? "" : "overridden on " + abridged(value.overriddenBy, to: 5)
-            return [value.key, text, value.origin, value.replacedBy.map { "replaced by \($0)" } ?? nodes]
-        }
-        let nodes: [[String]] = settings.nodes.map { node in
-            let notes = [node.detail, node.hasMoreOverrides ? "overrides more keys than are shown" : nil]
-            return [node.name, node.state.rawValue, notes.compactMap(\.self).joined(separator: "; ")]
-        }
-        return SiteText.table(["SETTING", "VALUE", "FROM", "NOTE"], values)
-            + SiteText.table(["NODE", "SETTINGS", "NOTE"], nodes)
+        let values = Table(
+            settings.values, in: .text,
+            [
+                .plain("setting") { $0.key },
+                .plain("value") { shortened($0.value) },
+                .plain("from") { $0.origin },
+                .plain("note") { value in
+                    if let layer = value.replacedBy { return "replaced by \(layer)" }
+                    return value.overriddenBy.isEmpty
+                        ? "" : "overridden on " + abridged(value.overriddenBy, to: 5)
+                },
+            ])
+        let nodes = Table(
+            settings.nodes, in: .text,
+            [
+                .plain("node") { $0.name },
+                .plain("settings") { $0.state.rawValue },
+                .plain("note") { node in
+                    let overrides = node.hasMoreOverrides ? "overrides more keys than are shown" : nil
+                    return [node.detail, overrides].compactMap(\.self).joined(separator: "; ")
+                },
+            ])
+        return values.paragraph + nodes.paragraph
+    }
+
+    private static func shortened(_ value: String) -> String {
+        value.count > valueWidth ? value.prefix(valueWidth - 3) + "..." : value
     }
 }

@@ -1,20 +1,13 @@
 import FleetHeadOffice
 import FleetModel
+import StatusUI
 import Support
 
-/// Formats the site inventory for a terminal.
+/// Formats the site list for a terminal.
 enum SiteText {
     static func list(_ listing: SiteListing) -> [String] {
-        let rows = listing.sites.map {
-            [
-                $0.name, $0.state.rawValue, "\($0.nodes.count)", $0.timeZone ?? "-",
-                $0.labels.joined(separator: ","), scope(of: $0),
-            ]
-        }
-        let sites =
-            rows.isEmpty
-            ? ["there are no sites; add one with edgenode site add NAME"]
-            : TextTable.lines([["SITE", "STATE", "NODES", "TIME ZONE", "LABELS", "SCOPE"]] + rows)
+        let none = ["there are no sites; add one with edgenode site add NAME"]
+        let sites = listing.sites.isEmpty ? none : table(listing.sites)
         return sites + table(listing.tokens) + authorityNotes(listing) + returnedNodes(listing)
     }
 
@@ -132,26 +125,50 @@ enum SiteText {
         return lines
     }
 
+    private static func table(_ sites: [SiteListing.Site]) -> [String] {
+        Table(
+            sites, in: .text,
+            [
+                .plain("site") { $0.name },
+                .plain("state") { $0.state.rawValue },
+                .plain("nodes") { "\($0.nodes.count)" },
+                .plain("time zone") { $0.timeZone ?? "-" },
+                .plain("labels") { $0.labels.joined(separator: ",") },
+                .plain("scope") { scope(of: $0) },
+            ]
+        ).lines
+    }
+
     private static func table(_ nodes: [SiteListing.Node]) -> [String] {
-        let rows = nodes.map {
-            [$0.name, $0.site, $0.address ?? "-", isoTime($0.enrolled), $0.joinedWith ?? "adopted", $0.key]
-        }
-        return table(["NODE", "SITE", "ADDRESS", "ENROLLED", "TOKEN", "KEY"], rows)
+        Table(
+            nodes, in: .text,
+            [
+                .plain("node") { $0.name },
+                .plain("site") { $0.site },
+                .plain("address") { $0.address ?? "-" },
+                .plain("enrolled") { isoTime($0.enrolled) },
+                .plain("token") { $0.joinedWith ?? "adopted" },
+                .plain("key") { $0.key },
+            ]
+        ).paragraph
     }
 
     private static func table(_ tokens: [SiteListing.Token]) -> [String] {
-        let rows = tokens.map { token in
-            let uses = token.singleUse ? "single-use" : "reusable"
-            let kind =
-                token.headOfficeNode.map { "head office node \($0)" }
-                ?? (token.imaging ? "imaging, \(uses)" : uses)
-            let site = token.site.isEmpty ? "-" : token.site
-            return [token.id, site, kind, "\(token.uses)", isoTime(token.expires)]
-        }
-        return table(["PENDING TOKEN", "SITE", "KIND", "USES", "EXPIRES"], rows)
+        Table(
+            tokens, in: .text,
+            [
+                .plain("pending token") { $0.id },
+                .plain("site") { $0.site.isEmpty ? "-" : $0.site },
+                .plain("kind") { kind(of: $0) },
+                .plain("uses") { "\($0.uses)" },
+                .plain("expires") { isoTime($0.expires) },
+            ]
+        ).paragraph
     }
 
-    static func table(_ header: [String], _ rows: [[String]]) -> [String] {
-        rows.isEmpty ? [] : [""] + TextTable.lines([header] + rows)
+    private static func kind(of token: SiteListing.Token) -> String {
+        if let node = token.headOfficeNode { return "head office node \(node)" }
+        let uses = token.singleUse ? "single-use" : "reusable"
+        return token.imaging ? "imaging, \(uses)" : uses
     }
 }

@@ -13,6 +13,7 @@ import Problems
 import PullThrough
 import Replication
 import StatusReport
+import StatusUI
 import Support
 import Synchronization
 import Upstream
@@ -281,7 +282,7 @@ final class NodeStatusSource: StatusSource {
         guard let upstream else { return "not asked yet" }
         guard upstream.state == .up else { return upstream.lastFailure ?? "" }
         guard let age = upstream.lastAnswer.map({ now - $0 }) else { return "no response yet" }
-        return age >= .seconds(300) ? "last response \(ContentTable.span(age))" : ""
+        return age >= .seconds(300) ? "last response \(Table.roughAge(seconds: age.components.seconds))" : ""
     }
 
     /// The states of the registries that have cached content, have reported a rate limit, or are not being

@@ -60,7 +60,7 @@ package final class ContentOverviewCache: Sendable {
         for separator in [":*", "@*"] {
             items += await overview(of: repository + separator, limit: limit, for: viewer)?.latest ?? []
         }
-        return items.filter { $0.kind == .image && ImagePage.repository(of: $0.name) == repository }
+        return items.filter { $0.kind == .image && $0.repository == repository }
     }
 
     private func cachedOverview(of words: String, limit: Int, for viewer: StatusViewer) async

@@ -76,33 +76,10 @@ struct FleetPage {
     /// The sites with the most urgent state come first.
     private func sites(pageSize: Int, problems: [ProblemGroup]) -> String {
         let shown = filter.select(from: fleet.sites, problems: problems) { $0.state.rawValue }
-        let table = Table(
-            id: "sites",
-            heads: ["site", "state"] + fleet.rollouts.map(\.name) + [
-                "last seen", "edgenode", "store", "WAN", "saved", "alarms", "labels",
-            ], rows: shown.map(row))
+        let table = Table.sites(shown.mostUrgentFirst, rollouts: fleet.rollouts, in: .page)
         let form = filter.form(
             page: ("fleet", ""), states: FleetStatus.State.allCases.map(\.rawValue), sites: fleet.sites,
             problems: problems, matching: shown.count)
-        return form + table.sorted(by: 1).html(order, pageSize: pageSize)
-    }
-
-    private func row(_ site: FleetStatus.Site) -> [Table.Cell] {
-        let rollouts = fleet.rollouts.map { rollout -> Table.Cell in
-            guard let progress = site.rollouts[rollout.name] else { return Table.Cell("", number: 1000) }
-            var cell = Table.Cell(progress: progress)
-            cell.notes = progress.facts(in: rollout)
-            return cell
-        }
-        let labels = site.labels + (site.enrolled == false ? ["(not enrolled)"] : [])
-        let figures = [
-            Table.Cell(age: site.lastSeenSeconds), Table.Cell(site.versions.joined(separator: ", ")),
-            Table.Cell(bytes: site.total(\.storeBytes), of: site.total(\.storeLimit)),
-            Table.Cell(usage: site.usage), Table.Cell(bytes: site.usage?.savedBytes),
-            Table.Cell(
-                site.lastSeenSeconds == nil ? "unknown" : "\(site.alarms)", number: Int64(site.alarms)),
-            Table.Cell(labels.joined(separator: " ")),
-        ]
-        return [Table.Cell(site: site), Table.Cell(state: site.state)] + rollouts + figures
+        return form + table.html(order, pageSize: pageSize)
     }
 }

@@ -9,12 +9,6 @@ struct ImagePage {
     let sources: PageSources
     let order: Table.Order
 
-    /// Returns the repository of an image's name as `edgenode ls` shows it.
-    static func repository(of name: String) -> String {
-        let start = name.lastIndex(of: "/") ?? name.startIndex
-        return String(name[..<(name[start...].firstIndex { $0 == ":" || $0 == "@" } ?? name.endIndex)])
-    }
-
     private struct Row {
         let item: ContentItem
         let tag: String?
@@ -36,27 +30,7 @@ struct ImagePage {
                 pushed: sources.pushTime(repository, reference))
         }.sorted { $1.recency.lexicographicallyPrecedes($0.recency) }
         let isHosted = rows.contains { $0.pushed != nil }
-        let table = Table(
-            id: "tags",
-            heads: [
-                "tag", "state", isHosted ? "pushed" : "last used", "platforms", "size", "attachments",
-                "digest",
-            ],
-            rows: rows.map { row in
-                let (item, count) = (row.item, row.item.attachments)
-                let state = isHosted ? "hosted" : item.isPinned ? "pinned" : "cached"
-                let time = isHosted ? row.pushed : Int64(item.lastUsed.timeIntervalSince1970)
-                return [
-                    Table.Cell(row.tag ?? "untagged"),
-                    Table.Cell(item.isWhole ? state : "incomplete", tone: item.isWhole ? .good : .warn),
-                    Table.Cell(time.map(Markup.time) ?? "unknown", number: time),
-                    Table.Cell(item.platforms.joined(separator: ", ")), Table.Cell(bytes: item.bytes),
-                    Table.Cell(
-                        count > 0 ? "\(count), not verified" : isHosted ? "none" : "none cached",
-                        number: Int64(count)),
-                    Table.Cell(item.digest ?? ""),
-                ]
-            })
+        let table = Self.table(of: rows, isHosted: isHosted)
         let host = isHosted ? sources.registryHost ?? address : address
         let pull = rows.first.map {
             "<code>docker pull \(Markup.escaped((host.map { $0 + "/" } ?? "") + $0.item.name))</code>"
@@ -65,5 +39,29 @@ struct ImagePage {
             title: repository, refresh: false,
             "<h1>\(Markup.escaped(repository))</h1>\(Markup.section("Pull", pull ?? ""))\(Markup.section("Tags", table.html(order)))"
         )
+    }
+
+    private static func table(of rows: [Row], isHosted: Bool) -> Table {
+        typealias TagColumn = Table.Column<Row>
+        let columns = [
+            TagColumn.plain("tag") { $0.tag ?? "untagged" },
+            TagColumn("state") { row in
+                guard row.item.isWhole else { return Table.Cell("incomplete", tone: .warn) }
+                return Table.Cell(isHosted ? "hosted" : row.item.isPinned ? "pinned" : "cached", tone: .good)
+            },
+            TagColumn(isHosted ? "pushed" : "last used") { row in
+                let time = isHosted ? row.pushed : Int64(row.item.lastUsed.timeIntervalSince1970)
+                return Table.Cell(time.map(Markup.time) ?? "unknown", number: time)
+            },
+            TagColumn.plain("platforms") { $0.item.platforms.joined(separator: ", ") },
+            TagColumn("size") { Table.Cell(bytes: $0.item.bytes, in: .page) },
+            TagColumn("attachments") { row in
+                let count = row.item.attachments
+                let none = isHosted ? "none" : "none cached"
+                return Table.Cell(count > 0 ? "\(count), not verified" : none, number: Int64(count))
+            },
+            TagColumn.plain("digest") { $0.item.digest ?? "" },
+        ]
+        return Table(rows, id: "tags", in: .page, columns)
     }
 }

@@ -31,18 +31,6 @@ package enum Markup {
         return "\(text.prefix(10)) \(text.dropFirst(11).prefix(5)) UTC"
     }
 
-    /// Returns a table of text cells, or an empty string if there are no rows.
-    package static func table(_ heads: [String], _ rows: [[String]]) -> String {
-        guard !rows.isEmpty else { return "" }
-        let head = heads.map { "<th>\(escaped($0))</th>" }.joined()
-        let body = Table.body(rows.map { $0.map { Table.Cell($0) } }, heads: heads)
-        return """
-            <div class="wide" tabindex="0"><table><thead><tr>\(head)</tr></thead><tbody>
-            \(body)
-            </tbody></table></div>
-            """
-    }
-
     /// - Parameter lines: HTML, which is not escaped.
     static func banner(_ tone: Table.Tone, _ headline: String, lines: [String] = []) -> String {
         "<div class=\"banner \(tone.rawValue)\"><p class=\"state\">\(escaped(headline))</p>"

@@ -78,7 +78,7 @@ struct RolloutPage {
 
     private var cards: String {
         """
-        <div class="cards">\(FleetCards.progress(of: rollout, title: "Sites"))\(FleetCards.transfer(of: rollout, sites.map(progress)))\
+        <div class="cards">\(FleetCards.progress(of: rollout, title: "Sites"))\(FleetCards.transfer(of: rollout, sites.map(rollout.progress)))\
         <article><h2>Delivery</h2>\(Self.describe(rollout.delivery))</article></div>
         """
     }
@@ -86,9 +86,9 @@ struct RolloutPage {
     private var newestContent: String {
         let hidden =
             "<p>To see the content and the history, \(Markup.link("/?login", "log in")) as a user who may pull all content.</p>"
+        let images = rollout.images.map { Table($0, in: .page, [.plain("image") { $0 }]) }
         return newest.map(content(of:))
-            ?? Markup.section(
-                "Content", rollout.images.map { Markup.table(["image"], $0.map { [$0] }) } ?? hidden)
+            ?? Markup.section("Content", images?.html ?? hidden)
     }
 
     /// Returns nil if the history does not have the revision.
@@ -131,15 +131,12 @@ struct RolloutPage {
 
     private func content(of revision: RolloutHistory.Revision) -> String {
         let images = Table(
-            id: "images", heads: ["image", "digest"],
-            rows: revision.images.map { image in
-                [
-                    Table.Cell(image.repository + (image.tag.map { ":\($0)" } ?? "")),
-                    Table.Cell(image.digest),
-                ]
-            })
-        let modules = html(
-            Table(id: "modules", heads: ["module"], rows: revision.modules.map { [Table.Cell($0)] }))
+            revision.images, id: "images", in: .page,
+            [
+                .plain("image") { image in image.repository + (image.tag.map { ":\($0)" } ?? "") },
+                .plain("digest") { $0.digest },
+            ])
+        let modules = html(Table(revision.modules, id: "modules", in: .page, [.plain("module") { $0 }]))
         let folded =
             "<details\(order.page.hasPrefix("modules.") ? " open" : "")><summary>\(pluralize(revision.modules.count, "module"))</summary>\(modules)</details>"
         return [
@@ -151,54 +148,24 @@ struct RolloutPage {
 
     private func changes(of revision: RolloutHistory.Revision) -> String {
         guard let diff = history?.diff(of: revision), let base = diff.base else { return "" }
-        let table = Table(
-            id: "changes", heads: ["name", "change", "before", "after"],
-            rows: diff.changes.map { change in
-                let tone: Table.Tone =
-                    change.action == .added ? .good : change.action == .dropped ? .bad : .busy
-                let values = [change.old ?? "", change.new ?? ""].map { value in
-                    // Twelve digits of each digest, as docker shows them.
-                    change.kind == .image
-                        ? value.split(separator: " ").map { $0.prefix(19) }.joined(separator: " ") : value
-                }
-                return [Table.Cell(change.name), Table.Cell(change.action.rawValue, tone: tone)]
-                    + values.map { Table.Cell($0) }
-            })
+        let table = Table.changes(diff, in: .page)
         return Markup.section(
             "Changes since revision \(base)", diff.changes.isEmpty ? "<p>None.</p>" : html(table))
     }
 
     private var revisions: String {
         guard let history else { return "" }
-        let table = Table(
-            id: "history", heads: ["revision", "outcome", "created", "by", "rollback", "changes"],
-            rows: history.revisions.reversed().map { revision in
-                let number = revision.revision
-                let changes = history.diff(of: revision)?.summary ?? "unknown"
-                return [
-                    Table.Cell(
-                        "revision \(rollout.label(ofRevision: number))", link: "\(link)&revision=\(number)",
-                        number: Int64(number)),
-                    Table.Cell(revision.outcome.label, tone: Table.Tone(revision.outcome)),
-                    Table.Cell(Markup.time(revision.created)), Table.Cell(revision.author ?? "unknown"),
-                    Table.Cell(history.restorable.contains(number) ? "possible" : ""),
-                    Table.Cell(changes + (revision.restores.map { "; restores revision \($0)" } ?? "")),
-                ]
-            })
+        let table = Table.history(history, of: rollout, in: .page)
         return Markup.section("History", table.html(order))
     }
 
     // MARK: sites
 
-    private func progress(at site: FleetStatus.Site) -> RolloutProgress {
-        site.rollouts[rollout.name] ?? RolloutProgress(.pending)
-    }
-
     private func siteList(problems: [ProblemGroup]) -> String {
         guard !sites.isEmpty else { return "<p>No site matches the targets.</p>" }
         let pageSize = self.filter == nil ? Self.fewSites : Table.pageSize
         let filter = self.filter ?? SiteFilter()
-        let shown = filter.select(from: sites, problems: problems) { progress(at: $0).state.rawValue }
+        let shown = filter.select(from: sites, problems: problems) { rollout.progress(at: $0).state.rawValue }
         let states = RolloutProgress.State.allCases.filter { $0 != .untargeted }.map(\.rawValue)
         let form = filter.form(
             page: ("rollout", rollout.name), states: states, sites: sites, problems: problems,
@@ -207,19 +174,6 @@ struct RolloutPage {
     }
 
     private func table(of sites: [FleetStatus.Site], id: String) -> Table {
-        Table(
-            id: id,
-            heads: ["site", "progress", "state"] + Table.outcomeHeads + ["sent", "plain pull", "details"],
-            rows: sites.map { site in
-                let progress = progress(at: site)
-                let states = [
-                    Table.Cell(site: site), Table.Cell(progress: progress), Table.Cell(state: site.state),
-                ]
-                return states + Table.outcome(of: progress, in: rollout) + [
-                    Table.Cell(bytes: progress.wanBytes), Table.Cell(bytes: progress.plainBytes),
-                    Table.Cell(detailOf: progress),
-                ]
-            }
-        ).sorted(by: 1)
+        Table.targets(rollout.mostUrgentFirst(sites), of: rollout, id: id, in: .page)
     }
 }

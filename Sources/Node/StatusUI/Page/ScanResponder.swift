@@ -30,10 +30,7 @@ package struct ScanResponder: Responder {
     }
 
     private func page(_ report: ScanReport, _ fields: QueryFields) -> Page {
-        let rows = report.rows.map {
-            $0.enumerated().map { Table.Cell($1, tone: $0 == 3 && !$1.isEmpty ? .bad : nil) }
-        }
-        let table = Table(id: "scan", heads: ScanReport.columns, rows: rows).html(
+        let table = Table.scan(report, in: .page).html(
             Table.Order(fields, path: Self.pagePath), pageSize: Self.pageSize)
         return Page(
             title: "Vulnerabilities", refresh: false,

@@ -47,7 +47,7 @@ struct StatusPage {
             \(fleet.banner)\(isOwnAbove ? own : "")
             \(alarms)
             \(fleet.section)\(isOwnAbove ? "" : own)\
-            \(Markup.section("Rollouts", SitePage.table(of: node.site?.rollouts ?? [:], summaries: []).html(extras.order)))\
+            \(Markup.section("Rollouts", Table.rollouts(atSite: node.site?.rollouts ?? [:], summaries: [], in: .page).html(extras.order)))\
             \(SitePage.failedPulls(node.site?.failedPulls ?? []))\
             \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
             \(Markup.section("Services", checks))\
@@ -56,7 +56,7 @@ struct StatusPage {
             \(Markup.section("Nodes", peers))\
             <div class="cards">\(traffic)\(store)</div>
             \(Markup.section("Hosted content", hosted))\
-            \(Markup.section("Active downloads", inFlight))\
+            \(Markup.section("Active downloads", Table.downloads(node.inFlight, in: .page).html))\
             \(Markup.section("Prefetch", warming))\
             \(Markup.section("Images and modules", contents))\
             \(Markup.section("Upstreams", upstreams))\
@@ -92,9 +92,14 @@ struct StatusPage {
     private var survival: String {
         guard let survival = report.node.survival else { return "" }
         let summary = survival.summary(size: Markup.bytes)
-        let rows = survival.atRisk.map { [$0.words, Markup.bytes($0.bytes), String($0.names)] }
+        let table = Table(
+            survival.atRisk, in: .page,
+            [
+                .plain("at risk") { $0.words }, .plain("bytes") { Markup.bytes($0.bytes) },
+                .plain("names") { "\($0.names)" },
+            ])
         return "<p>\(Markup.escaped(summary.prefix(1).uppercased() + summary.dropFirst())).</p>"
-            + (rows.isEmpty ? "" : Markup.table(["at risk", "bytes", "names"], rows))
+            + table.html
     }
 
     private var alarms: String {
@@ -154,9 +159,6 @@ struct StatusPage {
 
     private var sinceStart: String {
         let traffic = report.traffic
-        let rows = traffic.bySource.filter { $0.answers > 0 }.map {
-            [$0.source.replacing("_", with: " "), String($0.answers), Markup.bytes(Int64($0.bytes))]
-        }
         let rate =
             traffic.hitRate.map { "\(Int(($0 * 100).rounded())) % cache hits" } ?? "no requests yet"
         let line = traffic.lineWords(Markup.bytes).map { "<p>WAN traffic: \($0).</p>" } ?? ""
@@ -166,7 +168,7 @@ struct StatusPage {
         let sent = report.node.bytesSentToPeers.map { "<p>Sent to peers: \(Markup.bytes($0)).</p>" }
         return """
             <article><h2>Since startup</h2><p>\(rate)</p>
-            \(Markup.table(["source", "responses", "bytes"], rows))\(line)\(neighbours ?? "")\(sent ?? "")
+            \(Table.responses(traffic, in: .page).html)\(line)\(neighbours ?? "")\(sent ?? "")
             <p class="soft">Connections: \(traffic.connections), requests in flight: \(traffic.requestsInFlight), unverified \
             responses: \(traffic.unverified)</p></article>
             """

@@ -37,17 +37,13 @@ extension Table.Tone {
         case .withdrawn, .rolledBack: self = .warn
         }
     }
-}
 
-extension Table {
-    static let outcomeHeads = ["active revision", "clients pulled", "program"]
-
-    /// The cells that say what a site has done with a rollout.
-    static func outcome(of progress: RolloutProgress, in rollout: FleetStatus.Summary?) -> [Cell] {
-        [
-            Cell(progress.activeLabel(in: rollout), number: Int64(progress.activeRevision ?? 0)),
-            Cell(progress.clientsLabel, number: Int64(progress.clients ?? -1)), Cell(run: progress.run),
-        ]
+    init(_ action: RolloutDiff.Change.Action) {
+        switch action {
+        case .added: self = .good
+        case .changed: self = .busy
+        case .dropped: self = .bad
+        }
     }
 }
 
@@ -55,15 +51,37 @@ extension Table {
 extension Table.Cell {
     init(site: FleetStatus.Site) { self.init(site.name, link: Table.link("site", site.name)) }
 
-    init(state: FleetStatus.State) {
+    init(state: FleetStatus.State, remark: String = "") {
         let rank = FleetStatus.State.allCases.firstIndex(of: state) ?? 0
-        self.init(state.rawValue, tone: Table.Tone(state), number: Int64(rank))
+        self.init(state.rawValue + remark, tone: Table.Tone(state), number: Int64(rank))
+    }
+
+    init(stateOf site: FleetStatus.Site) {
+        let remark = site.nodes.isEmpty ? " (not joined)" : site.enrolled == false ? " (not enrolled)" : ""
+        self.init(state: site.state, remark: remark)
     }
 
     init(progress: RolloutProgress) {
         let rank = RolloutProgress.State.allCases.firstIndex(of: progress.state) ?? 0
         let percent = progress.state == .fetching ? progress.percent ?? 0 : 0
         self.init(progress.label, tone: Table.Tone(progress.state), number: Int64(rank * 101 + percent))
+    }
+
+    init(progressOf site: FleetStatus.Site, with rollout: FleetStatus.Summary) {
+        guard let progress = site.rollouts[rollout.name] else {
+            self.init("-", number: .max)
+            return
+        }
+        self.init(progress: progress)
+        notes = progress.facts(in: rollout)
+    }
+
+    init(activeRevisionOf progress: RolloutProgress, in rollout: FleetStatus.Summary?) {
+        self.init(progress.activeLabel(in: rollout), number: Int64(progress.activeRevision ?? 0))
+    }
+
+    init(clientsOf progress: RolloutProgress) {
+        self.init(progress.clientsLabel, number: Int64(progress.clients ?? -1))
     }
 
     /// A site without a runner and one of an earlier release both report no program.
@@ -76,26 +94,23 @@ extension Table.Cell {
         )
     }
 
-    init(detailOf progress: RolloutProgress) {
-        let detail = progress.detail ?? progress.secondsLeft.map { "\(Markup.duration($0)) left" }
+    init(detailOf progress: RolloutProgress, in form: Table.Form) {
+        let detail = progress.detail ?? progress.secondsLeft.map { "\(form.duration($0)) left" }
         self.init([detail, progress.wholeLayersText].compactMap(\.self).joined(separator: "; "))
     }
 
-    init(age seconds: Int?) {
-        self.init(
-            seconds.map { "\(Markup.duration($0)) ago" } ?? "never", number: seconds.map(Int64.init) ?? .max)
-    }
-
-    init(usage: WANUsage?) {
-        let text = usage?.text(size: Markup.bytes, time: Markup.duration)
+    init(usage: WANUsage?, in form: Table.Form) {
+        let text = usage?.text(size: form.size, time: form.duration)
         self.init(text ?? "unknown", number: usage?.linkBytes ?? -1)
     }
 
-    init(bytes used: Int64?, of limit: Int64?) {
-        if let used, let limit {
-            self.init("\(Markup.bytes(used)) of \(Markup.bytes(limit))", number: used)
-        } else {
-            self.init(bytes: used)
+    init(clockOf node: FleetStatus.Node, in form: Table.Form) {
+        guard let skew = node.clockSkewSeconds else {
+            self.init("unknown")
+            return
         }
+        let offset = "\(form.duration(abs(skew))) \(skew > 0 ? "ahead" : "behind")"
+        let zone = node.timeZone.map { ", \($0)" } ?? ""
+        self.init((abs(skew) < 60 ? "in sync" : offset) + zone, number: Int64(skew))
     }
 }
