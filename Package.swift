@@ -552,7 +552,7 @@ let testSuites: [Target] = [
     tests("VulnerabilitiesTests", ["Vulnerabilities", "GoModule", "NodeTestSupport", "NIOCore"]),
     tests("WebhooksTests", ["Webhooks", "NodeTestSupport"]),
     tests("ContentPolicyTests", ["ContentPolicy", "Support", "NodeTestSupport", "Logging"]),
-    tests("FleetModelTests", ["Support", "Gossip", "OCI", "FleetModel"]),
+    tests("FleetModelTests", ["Support", "Problems", "Gossip", "OCI", "FleetModel"]),
     tests(
         "FleetSiteJoinTests",
         [

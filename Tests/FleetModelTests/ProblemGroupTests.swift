@@ -1,53 +1,90 @@
+import Problems
 import Testing
 
 @testable import FleetModel
 
 @Suite struct ProblemGroupTests {
-    /// - Parameter nodes: the name and the problem of each node.
+    /// - Parameter nodes: the name and the problems of each node.
     private func site(
-        _ name: String, _ nodes: KeyValuePairs<String, String>, state: FleetStatus.State = .problem
-    )
-        -> FleetStatus.Site
-    {
-        let nodes = nodes.map { name, problem in
+        _ name: String, _ nodes: KeyValuePairs<String, [Problem]>, alarms: [Problem] = [],
+        state: FleetStatus.State = .problem, isEnrolled: Bool = false
+    ) -> FleetStatus.Site {
+        let nodes = nodes.map { node, problems in
             var health = NodeReport.Health()
-            health.problem = problem.isEmpty ? nil : problem
-            return FleetStatus.Node(key: name, name: name, state: .problem, health: health)
+            health.setProblems(problems, alarms: alarms, lastAlarm: nil)
+            health = health.worded(for: isEnrolled ? Problem.SiteNode(site: name, node: node) : nil)
+            return FleetStatus.Node(key: node, name: node, state: state, health: health)
         }
-        return FleetStatus.Site(name: name, labels: [], state: state, nodes: nodes, rollouts: [:])
+        var site = FleetStatus.Site(name: name, labels: [], state: state, nodes: nodes, rollouts: [:])
+        site.enrolled = isEnrolled
+        return site
     }
 
-    private func lines(_ sites: FleetStatus.Site...) -> [String] {
-        ProblemGroup.problems(at: sites).map {
-            "\($0.members.map(\.text).joined(separator: " ")) | \($0.text)"
-        }
+    private func problem(_ code: String, _ severity: Problem.Severity = .error, subject: String = "")
+        -> Problem
+    {
+        Problem(code: code, severity: severity, subject: subject, facts: [:])
     }
 
-    @Test func messagesThatDifferOnlyInNamesAreOneGroup() {
-        #expect(
-            lines(
-                site("a1", ["a1": "no route from a1."]), site("b1", ["box": "no route from box."]),
-                site("c1", ["x": "", "y": "no route from c1."])) == [
-                    "a1 b1 (box) c1 (y) | no route from NAME."
-                ])
+    private func alarm(at time: Int64) -> Problem {
+        var alarm = Problem(.unclassifiedAlarm, ["reason": "bad block"])
+        alarm.since = time
+        return alarm
     }
 
-    @Test func theLargestGroupComesFirstAndOneSiteKeepsItsWords() {
-        #expect(
-            lines(
-                site("a1", ["n": "a1 is slow"]), site("b1", ["n": "disk full"]),
-                site("c1", ["n": "disk full"]))
-                == ["b1 c1 | disk full", "a1 | a1 is slow"])
-        #expect(lines(site("a1", ["x": "full", "y": "full"])) == ["a1 | x: full", "a1 | y: full"])
+    private func members(_ groups: [ProblemGroup]) -> [String] {
+        groups.map { $0.members.map(\.text).joined(separator: " ") }
     }
 
-    @Test func onlyWholeWordsAreNames() {
+    @Test func theMostSevereCodeComesFirstAndThenTheOneWithMoreSites() {
+        let sites = [
+            site("a", ["n": [problem("slow", .warning), problem("rare")]]),
+            site("b", ["n": [problem("slow", .warning), problem("usual")]]),
+            site("c", ["x": [problem("slow", .warning)], "y": [problem("usual")]]),
+            site("d", ["n": [problem("dead", .fatal)]]),
+        ]
+        let groups = ProblemGroup.problems(at: sites)
+        #expect(members(groups) == ["d", "b c (y)", "a", "a b c (x)"])
+        #expect(groups.allSatisfy { $0.variants.isEmpty })
+        #expect(groups[3].text.hasPrefix("warning: slow; "))
+    }
+
+    @Test func sitesWithDifferentFactsAreVariantsOfOneGroup() throws {
+        let sites = (0..<500).map { site("s\($0)", ["n": [problem("full", subject: "disk\(min($0, 498))")]]) }
+        let groups = ProblemGroup.problems(at: sites)
+        #expect(groups.map(\.members.count) == [500])
+        let variants = try #require(groups.first).variants
+        #expect(variants.count == 499)
+        #expect(members(variants).prefix(2) == ["s498 s499", "s0"])
+    }
+
+    @Test func equalFactsShareALineAlthoughTheRemedyNamesTheSite() {
+        let sites = [
+            site("a", ["n": []], alarms: [alarm(at: 0)], state: .ok, isEnrolled: true),
+            site("b", ["n": []], alarms: [alarm(at: 60)], state: .ok, isEnrolled: true),
+        ]
+        let remedy = "bad block; at the head office, run edgenode site logs"
         #expect(
-            lines(site("s1", ["n": "cannot reach s12"]), site("s2", ["n": "cannot reach s22"])).count == 2)
+            ProblemGroup.problems(at: sites).map(\.text) == ["alarm at 1970-01-01T00:01:00Z: \(remedy) SITE"])
         #expect(
-            lines(
-                site("s1", ["edgenode": "run edgenode on s1 é."]), site("s2", ["n": "run edgenode on s2 é."]))
-                == ["s1 s2 | run edgenode on NAME é."])
+            ProblemGroup.problems(at: [sites[0]]).map(\.text) == [
+                "alarm at 1970-01-01T00:00:00Z: \(remedy) a"
+            ])
+        #expect(sites.alarmHint?.hasSuffix("site alarms SITE --seen") == true)
+        #expect([sites[0]].alarmHint?.hasSuffix("site alarms a --seen") == true)
+
+        let byHand = site("c", ["n": []], alarms: [alarm(at: 0)], state: .ok)
+        #expect(members(ProblemGroup.problems(at: sites + [byHand]).flatMap(\.variants)) == ["a b", "c"])
+        #expect([byHand].alarmHint == nil)
+    }
+
+    @Test func aCriticalProblemIsAnErrorOnlyWhileItLasts() {
+        let critical = problem("broken", .critical)
+        let during = site("a", ["n": [critical]], alarms: [critical])
+        #expect(during.problems.map(\.severity) == [.critical])
+        let after = site("a", ["n": []], alarms: [critical])
+        #expect(after.problems.map(\.severity) == [.event])
+        #expect(after.errorCount == 0)
     }
 
     @Test(
@@ -61,6 +98,6 @@ import Testing
     }
 
     @Test func anOfflineSiteHasNoCurrentProblem() {
-        #expect(lines(site("a1", ["n": "disk full"], state: .offline)).isEmpty)
+        #expect(ProblemGroup.problems(at: [site("a1", ["n": [problem("full")]], state: .offline)]).isEmpty)
     }
 }

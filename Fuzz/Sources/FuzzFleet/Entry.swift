@@ -18,6 +18,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     sections[ReportSections.Tag(1)] = input
     _ = SettingsReport(in: sections)
     checkDiagnostics(input, key: key)
+    checkProblems(input, key: key)
     var delivery = Rollout.Delivery()
     delivery.targets = [SiteSelector(rawValue: "*")]
     var rollout = Rollout("till", after: nil, Rollout.Content(), delivery, now: 1)
@@ -42,6 +43,26 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         _ = (site.usage?.savedBytes, site.problems, site.rollouts.mapValues(\.label))
     }
     return 0
+}
+
+/// Reads the input as a list of problems and of alarms, and as the sentence of an older node.
+private func checkProblems(_ input: [UInt8], key: NodeKey) {
+    for tags in [[3, 6], []] as [[UInt8]] {
+        var report = NodeReport(name: "node", site: SiteIdentity(name: "shop"), interval: .seconds(30))
+        report.health.problem = String(decoding: input.prefix(400), as: UTF8.self)
+        report.sections = ReportSections()
+        for tag in tags { report.sections?[ReportSections.Tag(tag)] = input }
+        guard let received = try? SignedReport(parsing: SignedReport(report, key: key).bytes) else {
+            preconditionFailure("a list of problems has invalidated its report")
+        }
+        var table = FleetTable()
+        _ = table.record(received, now: 0)
+        let sites = table.status(of: [], expecting: [], now: 1).sites
+        precondition(sites.allSatisfy { $0.errorCount == 0 || $0.state == .problem })
+        for group in ProblemGroup.problems(at: sites) {
+            precondition(group.text.utf8.allSatisfy { $0 >= 0x20 })
+        }
+    }
 }
 
 private func checkPoll(_ input: [UInt8]) {

@@ -117,7 +117,7 @@ struct SiteCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show a site's settings, nodes and pending tokens.")
+            abstract: "Show a site's settings, nodes, pending tokens and problems.")
 
         @Argument(help: "The site's name.") var name: String
         @OptionGroup var options: FleetOptions
@@ -125,6 +125,9 @@ struct SiteCommand: AsyncParsableCommand {
         func run() async throws {
             let path = "\(SiteChange.path)?site=\(PercentEncoding.encodeQuery(name))"
             try options.show(try await options.location.client().api(path), as: SiteText.details)
+            guard !options.json else { return }
+            let site = try await options.location.client().fleet().sites.first { $0.name == name }
+            site.map(SiteText.problems)?.forEach(Terminal.show)
         }
     }
 

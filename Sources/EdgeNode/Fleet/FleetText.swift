@@ -19,6 +19,7 @@ enum FleetText {
     static func sites(_ fleet: FleetStatus, _ layout: FleetLayout = FleetLayout()) -> [String] {
         var summary =
             layout.lines(of: ProblemGroup.problems(at: fleet.sites), noun: "problem")
+            + [fleet.sites.alarmHint].compactMap(\.self)
             + layout.lines(of: ProblemGroup.failedPulls(at: fleet.sites), noun: "failed pull")
         if !summary.isEmpty || fleet.sites.contains(where: { $0.state != .ok }) {
             summary = [fleet.stateSummary] + summary + [""]

@@ -27,6 +27,12 @@ enum SiteText {
         } + table(listing.tokens) + authorityNotes(listing) + returnedNodes(listing)
     }
 
+    /// Lists all problems and alarms of a site.
+    static func problems(of site: FleetStatus.Site) -> [String] {
+        let problems = site.problems.map { "  " + TerminalText.line($0.line) }
+        return problems.isEmpty ? [] : ["", "Problems:"] + problems + [[site].alarmHint].compactMap(\.self)
+    }
+
     static func outcome(of change: SiteChange, _ reply: SiteListing) -> [String] {
         effects(of: change, reply) + (reply.changed == false ? ["nothing changed"] : [])
     }

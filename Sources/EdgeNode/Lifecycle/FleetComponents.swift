@@ -168,17 +168,12 @@ struct FleetComponents: Sendable {
     }
 
     /// Returns what the head office learns about this node.
-    /// - Parameter scriptProblem: lasts until every client has been visited, so it must not hide another problem.
-    static func health(_ report: NodeStatusReport, storeLimit: Int64?, scriptProblem: String?)
-        -> NodeReport.Health
-    {
-        var (node, health) = (report.node, NodeReport.Health())
-        // Failed rollouts are reported on their own.
-        node.site?.rollouts = [:]
+    static func health(_ report: NodeStatusReport, storeLimit: Int64?) -> NodeReport.Health {
+        let node = report.node
+        var health = NodeReport.Health()
         health.version = node.version
-        health.alarms = node.alarms.count
-        health.activeProblems = node.activeProblems
-        health.alarmDetails = node.alarmDetails
+        health.setProblems(
+            node.activeProblems ?? [], alarms: node.alarmDetails ?? [], lastAlarm: node.alarms.last)
         health.storeLimit = storeLimit
         health.storeBytes = node.notReadyBecause == nil ? node.store.bytes : nil
         health.servedBytes = Int64(report.traffic.servedBytes)
@@ -187,8 +182,6 @@ struct FleetComponents: Sendable {
         health.uptimeSeconds = node.uptimeSeconds
         health.deltaSavedBytes = report.traffic.layers.map { Int64($0.layerBytes - $0.deltaBytes) }
         health.failedPulls = node.site?.failedPulls
-        let urgent = node.problems.first { $0 != scriptProblem }
-        health.problem = node.notReadyBecause ?? urgent ?? node.alarms.last ?? node.problems.first
         return health
     }
 }

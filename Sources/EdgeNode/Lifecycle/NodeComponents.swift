@@ -409,10 +409,10 @@ final class NodeComponents: Sendable {
     /// - Parameter apply: applies the settings of the active rollouts.
     func runFleet(apply: @escaping @Sendable (SettingsLayer?) async throws -> Void) async {
         await fleet.service.run(
-            health: { [status, metrics, store = persistent.store, clients = fleet.clients] in
+            health: { [status, metrics, store = persistent.store] in
                 FleetComponents.health(
                     NodeStatusReport(node: await status.summary(), metrics: metrics),
-                    storeLimit: try? await store.sizeLimit(), scriptProblem: clients.scriptProblem)
+                    storeLimit: try? await store.sizeLimit())
             }, apply: apply)
     }
 

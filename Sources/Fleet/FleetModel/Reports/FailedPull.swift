@@ -52,10 +52,3 @@ package struct FailedPull: Codable, Sendable, Equatable {
         return entries
     }
 }
-
-extension String {
-    /// Replaces every byte that is not printable ASCII by `?`, for text from a client that reaches a terminal.
-    package var printableASCII: String {
-        String(decoding: utf8.map { (0x20..<0x7f).contains($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
-    }
-}

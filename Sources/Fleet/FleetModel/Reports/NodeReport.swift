@@ -19,9 +19,10 @@ package struct NodeReport: Sendable, Equatable {
         package var uptimeSeconds: Int?
         package var deltaSavedBytes: Int64?
         package var alarms = 0
-        /// The most important problem or alarm.
+        /// The most important error, or else the last alarm. It is all that a head office of release 0.5.0 shows.
         package var problem: String?
-        /// The present problems, the most severe first. Nil from release 0.5.0 and earlier, as is `alarmDetails`.
+        /// The present problems, the most severe first. A report has neither this list nor `alarmDetails` if both are
+        /// empty, or if it is from release 0.5.0 or earlier.
         package var activeProblems: [Problem]?
         /// The unacknowledged alarms, oldest first.
         package var alarmDetails: [Problem]?
@@ -71,6 +72,11 @@ package struct SignedReport: Sendable, Equatable {
     package static let byteLimit = 5600
     private static let domain = "edgenode-report-v1\n"
     private static let version: UInt8 = 1
+    /// In bytes, the lengths of texts that are tried. At zero, the report also leaves out its optional parts.
+    private static let detailLimits = [RolloutProgress.detailLimit, shortDetailLimit, 0]
+    private static let shortDetailLimit = 80
+    /// In bytes, the room that the problems get however long the rest of the report is.
+    private static let leastProblemRoom = 384
 
     package let report: NodeReport
     package let node: NodeID
@@ -79,9 +85,16 @@ package struct SignedReport: Sendable, Equatable {
 
 extension SignedReport {
     package init(_ report: NodeReport, key: NodeKey) {
-        let encodings = [RolloutProgress.detailLimit, 80, 0].lazy.map { Self.encode(report, key.id, $0) }
-        let body =
-            encodings.first { $0.count + NodeKey.signatureByteCount <= Self.byteLimit } ?? encodings[2]
+        let bodyLimit = Self.byteLimit - NodeKey.signatureByteCount
+        var body: [UInt8] = []
+        for detailLimit in Self.detailLimits {
+            var shortened = report
+            if detailLimit == 0, report.sections != nil { shortened.sections = ReportSections() }
+            let room = bodyLimit - Self.encode(shortened, key.id, detailLimit).count
+            shortened.sections?.addProblems(of: report.health, room: max(room, Self.leastProblemRoom))
+            body = Self.encode(shortened, key.id, detailLimit)
+            if body.count <= bodyLimit { break }
+        }
         self.init(
             report: report, node: key.id, bytes: SignedEnvelope.sign(body, with: key, domain: Self.domain))
     }
@@ -114,7 +127,8 @@ extension SignedReport {
             health.storeBytes, health.storeLimit, health.servedBytes, health.wanBytes, health.deltaSavedBytes,
         ] { writer.writeOptional(number) }
         writer.writeNumber(health.alarms)
-        writer.writeTruncated(health.problem, limit: detailLimit)
+        // Without this text, a head office of release 0.5.0 would show the node as healthy.
+        writer.writeText(health.problem?.shortened(toBytes: max(detailLimit, shortDetailLimit)) ?? "")
         let entries = report.rollouts.sorted { $0.key < $1.key }.prefix(2 * Rollout.countLimit)
         writer.writeNumber(entries.count)
         for (name, entry) in entries {
@@ -142,9 +156,7 @@ extension SignedReport {
             FailedPull.write(health.failedPulls, to: &writer, detailLimit: detailLimit)
         }
         if !runs.isEmpty { RunStatus.write(runs, to: &writer, detailLimit: detailLimit) }
-        if let sections = report.sections {
-            (detailLimit == 0 ? ReportSections() : sections).write(to: &writer)
-        }
+        report.sections?.write(to: &writer)
         return writer.bytes
     }
 
@@ -213,7 +225,11 @@ extension SignedReport {
                 report.rollouts[name]?.progress.run = run
             }
         }
-        if flags & 128 != 0 { report.sections = try ReportSections(from: &reader) }
+        if flags & 128 != 0 {
+            var sections = try ReportSections(from: &reader)
+            sections.moveProblems(to: &report.health)
+            report.sections = sections
+        }
         self.init(report: report, node: node, bytes: bytes)
     }
 }

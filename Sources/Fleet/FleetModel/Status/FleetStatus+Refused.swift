@@ -1,3 +1,5 @@
+import Problems
+
 extension FleetStatus {
     /// A node whose site login the inventory does not know. All but the key and the address are its claims.
     package struct RefusedNode: Codable, Sendable, Equatable {
@@ -24,13 +26,12 @@ extension FleetStatus {
                     nodes: [], rollouts: [:])
             site.state = .problem
             site.nodes.removeAll { $0.key == node.key }
-            site.nodes.append(
-                Node(
-                    key: node.key, name: node.name, state: .problem, lastSeenSeconds: node.lastSeenSeconds,
-                    warnings: [
-                        "node \(node.name) is refused, because the restored site list lacks its login; if it is yours, "
-                            + "run edgenode site adopt \(node.site) --node \(node.key), or else edgenode fleet forget \(node.key)"
-                    ]))
+            var entry = Node(
+                key: node.key, name: node.name, state: .problem, lastSeenSeconds: node.lastSeenSeconds)
+            entry.setObserved([
+                Problem(.nodeRefused, subject: node.name, ["claimed": node.site, "key": node.key])
+            ])
+            site.nodes.append(entry)
             let identities = [site.labels, node.labels].map { SiteIdentity(name: node.site, labels: $0) }
             for rollout in rollouts where identities.contains(where: rollout.targets) {
                 guard site.rollouts[rollout.name]?.state != .failed else { continue }

@@ -1,3 +1,5 @@
+import Problems
+
 /// The sites and rollouts as the head office sees them: the JSON of `GET /api/v1/fleet`.
 package struct FleetStatus: Codable, Sendable, Equatable {
     package enum State: String, Codable, Sendable, CaseIterable {
@@ -22,7 +24,9 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         package var address: String?
         /// Whether several machines have used the key.
         package var cloned: Bool?
-        /// The problems that the head office has detected, each with its remedy. They name no content.
+        /// The problems that the head office has detected. They name no content.
+        package var observedProblems: [Problem]?
+        /// The text and the remedy of each of `observedProblems`.
         package var warnings: [String]?
     }
 
@@ -39,7 +43,6 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         package var timeZone: String?
 
         package var versions: [String] { Set(nodes.compactMap(\.health?.version)).sorted() }
-        package var warnings: [String] { nodes.flatMap { $0.warnings ?? [] } }
         package var alarms: Int { nodes.reduce(0) { $0 + ($1.health?.alarms ?? 0) } }
 
         /// The pulls that have failed recently at the nodes that are online.
@@ -55,18 +58,6 @@ package struct FleetStatus: Codable, Sendable, Equatable {
 
         /// Nil if no node has reported its traffic.
         package var usage: WANUsage? { WANUsage(nodes.compactMap(\.health)) }
-
-        /// The reasons for the state `problem`.
-        package var problems: [String] {
-            let reported: [String] = nodes.compactMap { node in
-                if node.state == .offline { return "node \(node.name) is offline" }
-                return node.health?.problem.map { nodes.count > 1 ? "\(node.name): \($0)" : $0 }
-            }
-            return warnings + reported
-                + rollouts.filter { $0.value.state == .failed }.sorted { $0.key < $1.key }.map {
-                    "rollout \($0.key) failed: \($0.value.detail ?? "see the node's log")"
-                }
-        }
     }
 
     package struct Summary: Codable, Sendable, Equatable {
@@ -139,14 +130,9 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         for index in (candidates ?? []).indices { view.candidates?[index].address = nil }
         for index in (refused ?? []).indices { view.refused?[index].address = nil }
         for (index, site) in sites.enumerated() {
-            for number in site.nodes.indices { view.sites[index].nodes[number].address = nil }
-            for (number, node) in site.nodes.enumerated() where node.health?.problem != nil {
-                view.sites[index].nodes[number].health?.problem = placeholder
-            }
             for (number, node) in site.nodes.enumerated() {
-                view.sites[index].nodes[number].health?.failedPulls = node.health?.failedPulls?.map {
-                    $0.hiding(behind: placeholder)
-                }
+                view.sites[index].nodes[number].address = nil
+                view.sites[index].nodes[number].health = node.health?.hidingMessages(behind: placeholder)
             }
             view.sites[index].rollouts = site.rollouts.mapValues { $0.hidingFailure(behind: placeholder) }
         }

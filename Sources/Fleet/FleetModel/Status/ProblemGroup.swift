@@ -1,56 +1,85 @@
+import Problems
 import Support
 
-/// A problem, and the sites that have it. Messages that differ only in the names of the site and its nodes are one problem.
+/// A problem, and the sites that have it.
 package struct ProblemGroup: Sendable, Equatable {
     package struct Member: Sendable, Equatable {
         package let site: String
-        /// The site's nodes that its messages name, except for one that has the site's name.
+        /// The nodes that have the problem, if the site has several.
         package fileprivate(set) var nodes: [String] = []
-        fileprivate var messages: [String] = []
 
         package var text: String { nodes.isEmpty ? site : "\(site) (\(nodes.joined(separator: ", ")))" }
     }
 
-    /// The message, with `NAME` where the sites differ.
+    /// One problem of one site.
+    private typealias Entry = (site: String, item: SiteProblem)
+
+    /// The whole text and remedy, or the code's summary if the group has variants.
     package let text: String
     package let members: [Member]
+    /// One group for each set of facts, the largest first. Empty if all members have the same facts.
+    package private(set) var variants: [ProblemGroup] = []
     /// For a rollout's failure, the end of the program's output at the first site, if it has several lines.
     package private(set) var output: String?
 
     /// Selects the group in a URL.
     package var id: String { Hex.encode(Array(SHA256.hash(Array(text.utf8)).prefix(6))) }
 
-    /// Groups the messages of the sites. The problem with the most sites comes first.
-    private static func groups(of sites: [FleetStatus.Site], messages: (FleetStatus.Site) -> [String])
-        -> [ProblemGroup]
-    {
-        var found: [String: [Member]] = [:]
-        var patterns: [String] = []
-        for site in sites {
-            for message in messages(site) {
-                let (pattern, nodes) = generalize(message, of: site)
-                if found[pattern] == nil { patterns.append(pattern) }
-                var member = Member(site: site.name)
-                if found[pattern]?.last?.site == site.name { member = found[pattern]?.popLast() ?? member }
-                for node in nodes where !member.nodes.contains(node) { member.nodes.append(node) }
-                if !member.messages.contains(message) { member.messages.append(message) }
-                found[pattern, default: []].append(member)
-            }
+    /// Returns one group for each code: the most severe first, and then the one with the most sites.
+    package static func problems(at sites: [FleetStatus.Site]) -> [ProblemGroup] {
+        let entries: [Entry] = sites.flatMap { site in
+            (site.state == .offline ? site.observedProblems : site.problems).map { (site.name, $0) }
         }
-        let groups = patterns.flatMap { pattern -> [ProblemGroup] in
-            let members = found[pattern] ?? []
-            let exact = members.first?.messages ?? []
-            guard members.allSatisfy({ $0.messages == exact }) else {
-                return [ProblemGroup(text: pattern, members: members)]
-            }
-            return exact.map { ProblemGroup(text: $0, members: members.map { Member(site: $0.site) }) }
+        let groups = partition(entries) { [$0.item.problem.code, $0.item.severity.rawValue] }.map {
+            (severity: $0[0].item.severity, group: group(ofCode: $0))
         }
-        return groups.sorted { $0.members.count > $1.members.count }
+        return groups.sorted { ($0.severity, $0.group.members.count) > ($1.severity, $1.group.members.count) }
+            .map(\.group)
     }
 
-    /// What an offline site last reported is left out, because it may no longer hold.
-    package static func problems(at sites: [FleetStatus.Site]) -> [ProblemGroup] {
-        groups(of: sites) { $0.state == .problem ? $0.problems : $0.warnings }
+    private static func group(ofCode entries: [Entry]) -> ProblemGroup {
+        let variants = partition(entries) { Variant($0.item.problem) }.map {
+            ProblemGroup(text: sharedText(of: $0), members: members(of: $0))
+        }
+        guard variants.count > 1 else { return variants[0] }
+        let newest = newest(of: entries)
+        let summary = newest.problem.definition?.summary ?? newest.problem.code
+        return ProblemGroup(
+            text: newest.label + summary, members: members(of: entries), variants: largestFirst(variants))
+    }
+
+    /// Problems of one code share a line if they agree in this.
+    private struct Variant: Hashable {
+        let subject: String
+        let facts: [String: String]
+        let hasSiteRemedy: Bool
+
+        init(_ problem: Problem) {
+            subject = problem.subject
+            facts = problem.facts
+            hasSiteRemedy = problem.remedy != problem.worded(for: nil).remedy
+        }
+    }
+
+    /// A remedy that differs between the sites is worded for `SITE` and `NODE`.
+    private static func sharedText(of entries: [Entry]) -> String {
+        let newest = newest(of: entries)
+        if entries.allSatisfy({ $0.item.problem.remedy == newest.problem.remedy }) {
+            return newest.label + newest.problem.description
+        }
+        let isOneSite = entries.allSatisfy { $0.site == entries[0].site }
+        let placeholder = Problem.SiteNode(site: isOneSite ? entries[0].site : "SITE", node: "NODE")
+        return newest.label + newest.problem.worded(for: placeholder).description
+    }
+
+    private static func newest(of entries: [Entry]) -> SiteProblem {
+        entries.map(\.item).max { $0.problem.since ?? 0 < $1.problem.since ?? 0 } ?? entries[0].item
+    }
+
+    private static func members(of entries: [Entry]) -> [Member] {
+        partition(entries, by: \.site).map {
+            Member(site: $0[0].site, nodes: Set($0.compactMap(\.item.node)).sorted())
+        }
     }
 
     /// The reasons why a rollout has failed.
@@ -65,9 +94,9 @@ package struct ProblemGroup: Sendable, Equatable {
 
     /// Nil if the failure is not the program's, as when a download fails after an earlier revision's program has.
     private static func output(of progress: RolloutProgress) -> String? {
-        guard let run = progress.run, let output = run.output,
-            progress.detail?.hasPrefix(String(run.summary.prefix { $0 != ":" })) == true
-        else { return nil }
+        guard let run = progress.run, let output = run.output, progress.detail == run.summary else {
+            return nil
+        }
         return output.split(whereSeparator: \.isNewline).count > 1 ? output : nil
     }
 
@@ -76,33 +105,36 @@ package struct ProblemGroup: Sendable, Equatable {
         groups(of: sites) { $0.failedPulls.map { "clients failed to pull \($0.name): \($0.reason)" } }
     }
 
-    /// Replaces the words that are names of the site or its nodes, and returns the nodes among them.
-    private static func generalize(_ message: String, of site: FleetStatus.Site)
-        -> (pattern: String, nodes: [String])
+    /// Groups the sites that have equal messages.
+    private static func groups(of sites: [FleetStatus.Site], messages: (FleetStatus.Site) -> [String])
+        -> [ProblemGroup]
     {
-        let placeholder = Array("NAME".utf8)
-        // Messages use these two words in their own right.
-        let names = ([site.name] + site.nodes.map(\.name)).filter { $0 != "edgenode" && $0 != "node" }
-        var pattern: [UInt8] = []
-        var nodes: [String] = []
-        var rest = Array(message.utf8)[...]
-        while let first = rest.first {
-            var word = rest.prefix(while: SiteIdentity.isNameByte)
-            // A period at the end belongs to the sentence.
-            if word.last == UInt8(ascii: ".") { word.removeLast() }
-            if word.isEmpty {
-                pattern.append(first)
-            } else if let name = names.first(where: { $0.utf8.elementsEqual(word) }) {
-                pattern += placeholder
-                if name != site.name { nodes.append(name) }
+        let entries = sites.flatMap { site in messages(site).map { (site: site.name, text: $0) } }
+        return largestFirst(
+            partition(entries, by: \.text).map { equal in
+                let members = partition(equal, by: \.site).map { Member(site: $0[0].site) }
+                return ProblemGroup(text: equal[0].text, members: members)
+            })
+    }
+
+    private static func largestFirst(_ groups: [ProblemGroup]) -> [ProblemGroup] {
+        groups.sorted { $0.members.count > $1.members.count }
+    }
+
+    /// Returns the elements with equal keys, in the order of their first appearance. No part is empty.
+    private static func partition<Element, Key: Hashable>(_ elements: [Element], by key: (Element) -> Key)
+        -> [[Element]]
+    {
+        var positions: [Key: Int] = [:]
+        var parts: [[Element]] = []
+        for element in elements {
+            if let position = positions[key(element)] {
+                parts[position].append(element)
             } else {
-                pattern += word
+                positions[key(element)] = parts.count
+                parts.append([element])
             }
-            rest.removeFirst(max(1, word.count))
         }
-        // Only at a site with several nodes does a problem start with its node's name.
-        let prefix = placeholder + Array(": ".utf8)
-        if pattern.starts(with: prefix) { pattern.removeFirst(prefix.count) }
-        return (String(decoding: pattern, as: UTF8.self), nodes)
+        return parts
     }
 }

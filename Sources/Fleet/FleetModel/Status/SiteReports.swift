@@ -1,4 +1,5 @@
 import Gossip
+import Problems
 
 /// Derives the status of one site from its inventory record and the reports of its nodes.
 struct SiteReports {
@@ -10,8 +11,6 @@ struct SiteReports {
 
         var report: NodeReport { last.report }
     }
-
-    private static let skewLimit = Duration.seconds(300)
 
     private let name: String
     private let record: SiteRecord?
@@ -32,10 +31,7 @@ struct SiteReports {
         var node = FleetStatus.Node(key: key, name: name, state: .unknown, address: enrolledAddress(of: key))
         if inventory.suspendedKeys.contains(key) {
             node.state = .problem
-            node.warnings = [
-                "node \(name) is suspended, because a site has returned its removal; "
-                    + "confirm that with edgenode fleet approve, or lift it with edgenode fleet reject"
-            ]
+            node.setObserved([Problem(.nodeSuspended, subject: name)])
         }
         silent.append(node)
     }
@@ -54,46 +50,15 @@ struct SiteReports {
         node.timeZone = report.origin?.timeZone
         node.address = report.origin?.address ?? enrolledAddress(of: key)
         node.cloned = row.isCloned ? true : report.origin == nil ? nil : false
-        let warnings = [keyWarning(node, row), Self.clockWarning(node, report), timeZoneWarning(node)]
-            .compactMap { $0 }
-        node.warnings = warnings.isEmpty ? nil : warnings
-        if report.health.problem != nil || !warnings.isEmpty { node.state = .problem }
+        let observations = NodeObservations(
+            node: node, report: report, site: name, record: record, latestSite: row.signed.report.site.name)
+        node.setObserved(observations.problems)
+        node.health = node.health?.worded(for: observations.joinedNode)
+        let problems = (node.observedProblems ?? []) + (node.health?.activeProblems ?? [])
+        if !problems.errors.isEmpty { node.state = .problem }
         if last.isOffline(now: now) { node.state = .offline }
         sources[key] = Source(
             last: last, node: node, isAmbiguous: reports.dropLast().contains(where: \.isClone))
-    }
-
-    private func keyWarning(_ node: FleetStatus.Node, _ row: FleetRow) -> String? {
-        let remedy =
-            record == nil
-            ? "give the copy a key of its own (docs/rollouts.md)"
-            : "run edgenode join --new-key with a new token on the copy"
-        if row.isCloned {
-            return "node \(node.name) is cloned: several machines have used its key; \(remedy). "
-                + "If only one machine has the key now, run edgenode fleet forget \(node.key)"
-        }
-        let current = row.signed.report.site.name
-        guard record == nil, current != name else { return nil }
-        return
-            "the key of node \(node.name) now reports as \(current); if the machine was cloned, \(remedy). "
-            + "If the site was renamed, run edgenode fleet forget \(name)"
-    }
-
-    private static func clockWarning(_ node: FleetStatus.Node, _ report: NodeReport) -> String? {
-        // A regional parent can hold a report for one interval.
-        guard let skew = node.clockSkewSeconds,
-            .seconds(skew) > skewLimit || .seconds(-skew) > skewLimit + report.interval
-        else { return nil }
-        let minutes = (abs(skew) + 30) / 60
-        let amount = minutes < 120 ? "\(minutes) minutes" : "\((minutes + 30) / 60) hours"
-        return
-            "the clock of node \(node.name) is \(amount) \(skew > 0 ? "ahead of" : "behind") the head office's; "
-            + "run timedatectl set-ntp true on the machine that is wrong"
-    }
-
-    private func timeZoneWarning(_ node: FleetStatus.Node) -> String? {
-        guard let wanted = record?.timeZone, let actual = node.timeZone, wanted != actual else { return nil }
-        return "node \(node.name) uses the time zone \(actual); run timedatectl set-timezone \(wanted) on it"
     }
 
     func status(of rollouts: [Rollout]) -> FleetStatus.Site {
@@ -160,7 +125,7 @@ struct SiteReports {
             site.rollouts[name] = progress
         }
         site.state =
-            if online.isEmpty { sources.isEmpty ? .unknown : .offline } else if !site.problems.isEmpty {
+            if online.isEmpty { sources.isEmpty ? .unknown : .offline } else if site.errorCount > 0 {
                 .problem
             } else { silent.isEmpty && inventory.failure == nil ? .ok : .unknown }
         if site.state == .unknown, suspendedNode != nil { site.state = .problem }

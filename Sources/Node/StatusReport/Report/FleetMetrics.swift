@@ -28,9 +28,13 @@ public final class FleetMetricsFamily: Metric {
         bySite("edgenode_site_last_seen_seconds", "Seconds since the site's last report.") {
             $0.lastSeenSeconds.map(Int64.init)
         }
-        bySite("edgenode_site_problems", "Problems that the site reports.") {
-            $0.lastSeenSeconds == nil ? nil : Int64($0.problems.count)
+        bySite("edgenode_site_problems", "The site's errors, without its warnings and alarms.") {
+            $0.lastSeenSeconds == nil ? nil : Int64($0.errorCount)
         }
+        gauge(
+            "edgenode_site_problem",
+            "The site's problems by their code. An unacknowledged alarm has the severity event.",
+            fleet.sites.flatMap(Self.problemSeries))
         bySite(
             "edgenode_site_enrolled",
             "1 if the site is in the site list, 0 if not; absent without a site list."
@@ -113,5 +117,15 @@ public final class FleetMetricsFamily: Metric {
         gauge(
             "edgenode_keep_stored_images", "Images in use that are completely stored.",
             [([], keep.map { Int64($0.stored) })])
+    }
+
+    private static func problemSeries(of site: FleetStatus.Site) -> [(
+        labels: [(String, String)], value: Int64?
+    )] {
+        let kinds = site.problems.map { [$0.problem.code, $0.severity.rawValue] }
+        let counts = Dictionary(kinds.map { ($0, Int64(1)) }, uniquingKeysWith: +)
+        return counts.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { kind, count in
+            ([("site", site.name), ("code", kind[0]), ("severity", kind[1])], count)
+        }
     }
 }

@@ -49,6 +49,7 @@ extension Metrics {
             },
             "nodes": [{
               "key": "", "name": "", "state": "ok", "clockSkewSeconds": 0, "cloned": false,
+              "observedProblems": [{"code": "*", "severity": "error", "subject": "", "facts": {}, "text": "", "remedy": ""}],
               "health": {"version": "", "alarms": 0, "storeBytes": 0, "storeLimit": 0, "wanBytes": 0, "linkBytes": 0}
             }]
           }],

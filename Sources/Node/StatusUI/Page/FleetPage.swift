@@ -13,12 +13,12 @@ struct FleetPage {
     /// The bytes that this node has sent to cluster members.
     var sentToPeers: Int64?
 
-    /// The headline of the status page, with the most common problems. Empty without sites.
+    /// The headline of the status page, with the most severe problems. Empty without sites.
     var banner: String {
         let problems = ProblemList(groups: ProblemGroup.problems(at: fleet.sites))
         let pulls = ProblemList(groups: ProblemGroup.failedPulls(at: fleet.sites))
         return banner(
-            with: problems.lines(limit: Self.fewProblems, noun: "problem")
+            with: problems.lines(limit: Self.fewProblems, noun: "problem") + alarmHint
                 + pulls.lines(limit: Self.fewPulls, noun: "failed pull"))
     }
 
@@ -37,13 +37,15 @@ struct FleetPage {
         let problems = ProblemGroup.problems(at: fleet.sites)
         let pulls = ProblemGroup.failedPulls(at: fleet.sites)
         let summary =
-            banner(with: []) + ProblemList(groups: problems).section("Problems", id: "problems", order)
+            banner(with: alarmHint) + ProblemList(groups: problems).section("Problems", id: "problems", order)
             + ProblemList(groups: pulls).section("Failed pulls", id: "pulls", order) + overview
         let list = fleet.sites.isEmpty ? none : sites(pageSize: Table.pageSize, problems: problems + pulls)
         return Page(
             title: "Fleet", refresh: true,
             "<h1>Fleet</h1>\(filter.query.isEmpty ? summary : "")\(Markup.section("Sites", list))")
     }
+
+    private var alarmHint: [String] { fleet.sites.alarmHint.map { [Markup.escaped($0)] } ?? [] }
 
     private func banner(with problems: [String]) -> String {
         guard !fleet.sites.isEmpty else { return "" }
@@ -56,7 +58,7 @@ struct FleetPage {
         let tone: Table.Tone =
             if states.contains(.offline) || states.contains(.problem) {
                 .bad
-            } else if fleet.sites.contains(where: { !$0.failedPulls.isEmpty }) {
+            } else if fleet.sites.contains(where: { !$0.failedPulls.isEmpty || !$0.problems.isEmpty }) {
                 .warn
             } else { states.contains(.unknown) ? .soft : .good }
         return Markup.banner(tone, fleet.stateSummary + ".", lines: lines)

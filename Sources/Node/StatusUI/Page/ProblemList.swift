@@ -1,11 +1,12 @@
 import FleetModel
 import Support
 
-/// Groups of equal problems, each with links to its sites.
+/// Groups of problems, each with links to its sites.
 struct ProblemList {
     private static let pageSize = 10
     /// The number of sites that a group names.
     private static let namedSites = 3
+    private static let shownVariants = 3
 
     let groups: [ProblemGroup]
     /// The page that lists the sites of a group.
@@ -39,8 +40,21 @@ struct ProblemList {
         return "<p class=\"soft\">The end of the output at \(Markup.escaped(site)):</p>\(Markup.code(output))"
     }
 
+    /// The variants of several sites follow a heading.
     private func line(_ group: ProblemGroup) -> String {
-        let sites = Self.links(to: group.members.map(\.site), all: "\(sitesLink)&problem=\(group.id)")
-        return "\(sites): \(Markup.escaped(group.text))"
+        let link = "\(sitesLink)&problem=\(group.id)"
+        let sites = group.members.map(\.site)
+        guard !group.variants.isEmpty else {
+            return "\(Self.links(to: sites, all: link)): \(Markup.escaped(group.text))"
+        }
+        var lines = group.variants.prefix(Self.shownVariants).map(line)
+        let omitted = group.variants.count - lines.count
+        if omitted > 0 {
+            let all = sites.count == 1 ? Table.link("site", sites[0]) : link
+            lines.append(Markup.link(all, "\(omitted) more of this kind"))
+        }
+        guard sites.count > 1 else { return lines.joined(separator: "<br>") }
+        let heading = "\(Markup.link(link, "\(sites.count) sites")): \(Markup.escaped(group.text))"
+        return ([heading] + lines).joined(separator: "<br>&emsp;")
     }
 }

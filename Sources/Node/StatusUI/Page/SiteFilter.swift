@@ -40,7 +40,7 @@ struct SiteFilter {
     }
 
     private func group(in problems: [ProblemGroup]) -> ProblemGroup? {
-        problem.isEmpty ? nil : problems.first { $0.id == problem }
+        problem.isEmpty ? nil : (problems + problems.flatMap(\.variants)).first { $0.id == problem }
     }
 
     /// - Parameter page: the query field that selects the page, and its value.

@@ -12,7 +12,7 @@ struct SitePage {
         let facts = [site.timeZone, site.enrolled == false ? "not in the site list" : nil].compactMap(\.self)
         let banner = Markup.banner(
             Table.Tone(site.state), "\(site.state.rawValue), \(seen)",
-            lines: site.problems.map(Markup.escaped))
+            lines: (site.problems.map(\.line) + [[site].alarmHint].compactMap(\.self)).map(Markup.escaped))
         return Page(
             title: site.name, refresh: true,
             """
