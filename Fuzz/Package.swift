@@ -109,8 +109,11 @@ let package = Package(
             name: "OCI", dependencies: ["Support"], sources: ["Names", "Manifests"], swiftSettings: settings),
         .target(name: "Bandwidth", sources: ["WeekHours.swift"], swiftSettings: settings),
         .target(
+            name: "Problems", dependencies: ["Support", .product(name: "Logging", package: "swift-log")],
+            swiftSettings: settings),
+        .target(
             name: "FleetModel",
-            dependencies: ["Support", "Bandwidth", "Gossip", "OCI"],
+            dependencies: ["Support", "Problems", "Bandwidth", "Gossip", "OCI"],
             swiftSettings: settings),
         .executableTarget(
             name: "FuzzFleet", dependencies: ["FleetModel", "Gossip", "Support"],

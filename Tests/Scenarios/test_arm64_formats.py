@@ -65,6 +65,7 @@ SCENARIOS = {
     "registry-authority": ["test_registry_tunnel.Protocol.test_a_stored_ca_is_kept"],
     "registry-hosts": ["test_image_names.Requests.test_stored_names_of_an_earlier_release_apply"],
     "removed-nodes": ["test_removed_nodes.OneNode.test_the_stored_format_opens"],
+    "reported-problems": ["test_site_problems.Lists.test_the_stored_reports_open"],
     "rollout": ["test_rollouts.Offline.test_the_released_formats_open"],
     "rollout-history and rollout-withdrawn": ["test_revisions.History.test_stored_formats_open"],
     "runners": ["test_release_runner.Runner.test_the_released_formats_open"],

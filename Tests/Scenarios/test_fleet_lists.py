@@ -15,7 +15,7 @@ from test_office_pages import text_of
 from upstreams import Image
 
 sys.path.insert(0, str(ROOT / "scripts"))
-from bench.simulated_site import Progress, SimulatedSite, offers
+from bench.simulated_site import Problem, Progress, SimulatedSite, offers
 
 
 class Lists(RolloutScenario):
@@ -57,8 +57,8 @@ class Lists(RolloutScenario):
         for number in range(100, 170):
             site = SimulatedSite(f"shop-{number}", 86_000_000, ["region=north"], address=f"10.0.{number}.2:4891")
             if number >= 160:
-                output = f"starting <b>\x1b[2J\n{site.name} has no database"
-                detail = f"the program exited with status 3: {site.name} has no database"
+                output = "starting <b>\x1b[2J\nthe till has no database"
+                detail = "the program exited with status 3: the till has no database"
                 self.report(site, state="failed", detail=detail, active=2, run=("failed", 3, output))
             elif number == 159:
                 site.failed_pulls = [("quay.io/<b>:1", "not found", 2)]
@@ -71,7 +71,9 @@ class Lists(RolloutScenario):
 
         lines = self.on_terminal("fleet")
         self.assertEqual(lines[:4], [
-            "70 sites: 10 with problems, 60 ok", "10 sites: rollout till failed: the program exited with status 3: NAME has no database",
+            "70 sites: 10 with problems, 60 ok",
+            "10 sites: rollout till failed: the program exited with status 3: the till has no database; "
+            "to compare with other sites, run edgenode rollout status till at the head office",
             "  shop-160, shop-161, shop-162, shop-163, shop-164 and 5 more", "shop-159: clients failed to pull quay.io/<b>:1: not found",
         ])
         self.assertRegex(lines[6], rf"shop-160 +problem .* failed, active: 2 \({name}:v2\), program failed")
@@ -82,24 +84,36 @@ class Lists(RolloutScenario):
         self.assertIn(f"complete, active: 2 ({name}:v2), pulled by 4 clients, program succeeded", piped)
         self.assertEqual(len(fleet(self.hq)["sites"]), 70)
         status = self.hq.command("rollout", "status", "till").stdout
-        self.assertRegex(status, rf"(?s)10 sites: failed: .*NAME has no.*output at shop-160:\n    starting <b>.*shop-100 +1 \({name}:v1\) +unknown")
+        self.assertRegex(status, rf"(?s)10 sites: failed: .*the till has no.*output at shop-160:\n    starting <b>.*shop-100 +1 \({name}:v1\) +unknown")
         self.assertNotIn("\x1b", status)
 
         front = self.page("/")
-        self.assertRegex(text_of(front), r"70 sites: 10 with problems, 60 ok\. .*NAME has no database.*not found This node: .*(Cannot reach|are down)")
+        self.assertRegex(text_of(front), r"70 sites: 10 with problems, 60 ok\. .*the till has no database.*not found This node: .*(Cannot reach|are down)")
         self.assertEqual(self.rows(self.follow(front, "7 more")), [str(number) for number in range(160, 170)])
         first = self.page("/?fleet&state=ok&label=region%3Dnorth&sort=sites.0r")
         self.assertEqual(self.rows(first) + self.rows(self.follow(first, "Next")), [str(number) for number in range(159, 99, -1)])
         for page, count in ("sites.99999999999", 20), ("sites.-1", 50), ("sites.x", 50):
             self.assertEqual(len(self.rows(self.page(f"/?fleet&page={page}"))), count)
         self.assertIn("No site has this problem any more", text_of(self.page("/?fleet&problem=%3Cb%3E")))
-        self.assertRegex(text_of(self.page("/?rollout=till")), r"Failures .*NAME has no database.* starting <b>.* Sites .* History")
+        self.assertRegex(text_of(self.page("/?rollout=till")), r"Failures .*the till has no database.* starting <b>.* Sites .* History")
         self.assertRegex(text_of(self.page("/?site=shop-159")), r"2 clients failed to pull.* 4 succeeded.* 10\.0\.159\.2:4891")
         self.assertIn("unknown not reported", text_of(self.page("/?site=shop-100")))
         for path in "/", "/?fleet", "/?rollout=till", "/?site=shop-159", "/?site=shop-160", "/?fleet&problem=%3Cb%3E":
             self.assertNotIn(b"<b>", self.page(path).body)
         for path in "/?fleet", "/?rollout=till", "/?site=shop-159", "/?site=shop-160", "/api/v1/fleet":
             self.assertNotRegex(self.expect(self.hq.ask("GET", path), 200).body.decode(), r":v2|10\.0\.1|database|quay")
+
+    def test_different_facts_take_a_few_lines(self):
+        for number in range(100, 140):
+            self.report(SimulatedSite(f"shop-{number}", 86_000_000, problems=[Problem("keep_tag_deleted", subject=f"app:{number}")]))
+        lines = self.on_terminal("fleet")
+        self.assertEqual(lines[1], "40 sites: a tag in use no longer exists upstream")
+        self.assertRegex(lines[6], "^  shop-104: app:104 .*deploy another tag$")
+        self.assertEqual(lines[7], "  and 35 more of this kind; add `| less` to see all")
+        self.assertIn("shop-139: app:139 ", self.hq.command("fleet").stdout)
+        self.assertRegex(text_of(self.page("/?fleet")), "app:102 [^:]*deploy another tag 37 more of this kind")
+        self.assertEqual(len(self.rows(self.follow(self.page("/"), "37 more of this kind"))), 40)
+        self.assertRegex(text_of(self.page("/?site=shop-139")), "app:139 .*deploy another tag")
 
     def test_the_commands_on_a_rollouts_page_work(self):
         def commands():

@@ -1538,7 +1538,8 @@ components:
           enum: [offline, problem, unknown, ok]
           description: >-
             A site is `offline` after four intervals without a report or a poll, and `unknown` if no node has joined or one has
-            never reported.
+            never reported. It is `problem` if a node has an error or is offline, or a rollout has failed. Warnings and alarms
+            do not change the state.
         last_seen_seconds: {type: integer, description: The time since the last report or poll.}
         nodes: {type: array, items: {$ref: "#/components/schemas/FleetNode"}, description: The site's nodes.}
         rollouts:
@@ -1564,10 +1565,14 @@ components:
           type: string
           description: Where the site's other nodes reach this one, as `host:port`. Absent for callers who may not read messages.
         cloned: {type: boolean, description: Whether several machines have used the key.}
+        observed_problems:
+          type: array
+          items: {$ref: "#/components/schemas/Problem"}
+          description: The problems that the head office has detected. They name no content.
         warnings:
           type: array
           items: {type: string}
-          description: The problems that the head office has detected, each with its remedy. They name no content.
+          description: The text and the remedy of each of `observed_problems`.
 
     NodeHealth:
       type: object
@@ -1583,7 +1588,15 @@ components:
         uptime_seconds: {type: integer, description: The period that the byte counts cover. Absent for release 0.4.0 and earlier.}
         delta_saved_bytes: {type: integer, description: The size of the layers that arrived as deltas minus the size of the deltas.}
         alarms: {type: integer, description: The number of alarms.}
-        problem: {type: string, description: The most important problem or alarm.}
+        problem: {type: string, description: "The most important error, or else the last alarm."}
+        active_problems:
+          type: array
+          items: {$ref: "#/components/schemas/Problem"}
+          description: The present problems, the most severe first, except failed rollouts. Absent if the node has neither problems nor alarms.
+        alarm_details:
+          type: array
+          items: {$ref: "#/components/schemas/Problem"}
+          description: The unacknowledged alarms, oldest first. Absent if there are none. Release 0.5.0 reports at most one.
         failed_pulls:
           type: array
           items: {$ref: "#/components/schemas/FailedPull"}

@@ -12,6 +12,7 @@ SODIUM = ctypes.CDLL("libsodium.so")
 SODIUM.sodium_init()
 STATES = ["failed", "rolled_back", "pending", "fetching", "waiting", "complete", "untargeted"]
 RUN_STATES = ["failed", "pending", "running", "succeeded"]
+SEVERITIES = ["event", "warning", "error", "critical", "fatal"]
 SYNC = "/api/v1/fleet/sync"
 
 
@@ -75,6 +76,23 @@ class Progress:
 
 
 @dataclass
+class Problem:
+    code: str
+    severity: str = "error"
+    subject: str = ""
+    facts: dict[str, str] = field(default_factory=dict)
+    since: int | None = None
+
+    def encoded(self) -> bytes:
+        head = text(self.code) + number(SEVERITIES.index(self.severity)) + optional(self.since) + text(self.subject)
+        return head + number(len(self.facts)) + b"".join(text(name) + text(value) for name, value in sorted(self.facts.items()))
+
+
+def problem_list(problems: Sequence[Problem]) -> bytes:
+    return number(len(problems)) + b"".join(problem.encoded() for problem in problems)
+
+
+@dataclass
 class SimulatedSite:
     name: str
     interval_ms: int = 30_000
@@ -90,6 +108,9 @@ class SimulatedSite:
     link: int | None = None
     # The name, the reason and the number of clients.
     failed_pulls: Sequence[tuple[str, str, int]] = ()
+    # Release 0.5.0 reports neither of these. The newest alarm comes first.
+    problems: Sequence[Problem] = ()
+    alarms: Sequence[Problem] = ()
 
     def __post_init__(self) -> None:
         self.public, self.secret = ctypes.create_string_buffer(32), ctypes.create_string_buffer(64)
@@ -108,7 +129,16 @@ class SimulatedSite:
             parts[64] = number(len(runs)) + b"".join(
                 text(name) + number(RUN_STATES.index(state)) + optional(status) + text(output) for name, state, status, output in runs
             )
+        if self.problems or self.alarms:
+            parts[128] = self._sections()
         return parts
+
+    def _sections(self) -> bytes:
+        problems = problem_list(self.problems)
+        blocks = {3 + start // 1024: problems[start : start + 1024] for start in range(0, len(problems), 1024)}
+        if self.alarms:
+            blocks[6] = problem_list(self.alarms)
+        return number(len(blocks)) + b"".join(bytes([tag]) + number(len(block)) + block for tag, block in blocks.items())
 
     def report(self) -> str:
         """Returns the request target of the next report."""
@@ -117,7 +147,7 @@ class SimulatedSite:
         additions = self._additions()
         body = b"\1" + self.public.raw + number(self.sequence) + number(self.interval_ms) + bytes([4 + sum(additions)])
         body += text(self.name) * 2 + text("0.2.0") + number(len(self.labels)) + b"".join(map(text, self.labels))
-        body += b"".join(map(optional, self.figures)) + number(bool(self.problem)) + text(self.problem)
+        body += b"".join(map(optional, self.figures)) + number(len(self.alarms) or bool(self.problem)) + text(self.problem)
         body += number(len(self.rollouts)) + b"".join(text(name) + entry.encoded() for name, entry in entries)
         process, machine = self.public.raw[:8], number(2) + self.public.raw[8:16]
         body += number(int(time.time())) + process + machine + text(self.time_zone) + text(self.address)
