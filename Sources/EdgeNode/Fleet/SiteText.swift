@@ -54,8 +54,9 @@ enum SiteText {
         case .remove where !changed: return ["\(change.node ?? change.name) is not in the site list"]
         case .replace:
             return revocations(reply) + joining(reply, change) + [
-                "Clients need no change if the new machine has the old one's address. Otherwise, run the command",
-                "that join prints on every client of the site; until then, they cannot reach the new machine.",
+                "Clients need no change if the new machine has the old one's address. Those with the relay, which is",
+                "the default under systemd, also find it by themselves in the same /24 network or by the same host name.",
+                "Only the remaining clients need the command that join prints.",
             ]
         case .remove: return (change.node == nil ? ["removed site \(change.name)"] : []) + revocations(reply)
         case .adopt:

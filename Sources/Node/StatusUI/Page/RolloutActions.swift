@@ -8,7 +8,9 @@ struct RolloutActions {
     /// Nil if the viewer may not read it.
     let history: RolloutHistory?
 
-    var section: String { Self.section(promotion + rollback) }
+    var section: String { Self.section(hasFailed ? rollback + promotion : promotion + rollback) }
+
+    private var hasFailed: Bool { rollout.states[RolloutProgress.State.failed.rawValue, default: 0] > 0 }
 
     /// The section of a revision's page. Empty unless a rollback can return to that revision.
     func section(restoring number: Int) -> String {
@@ -23,8 +25,12 @@ struct RolloutActions {
     private var promotion: String {
         guard !rollout.promoted else { return "" }
         let revision = rollout.label(ofRevision: rollout.revision)
-        return command(
-            "Release revision \(revision) to all sites, without waiting for the canaries", "promote")
+        let purpose =
+            hasFailed
+            ? "Revision \(revision) has failed its trial, so fix it and create the rollout again. "
+                + "Only if the canary itself is at fault, release the revision to all sites"
+            : "Release revision \(revision) to all sites, without waiting for the canaries"
+        return command(purpose, "promote")
     }
 
     /// Offers the last other content that all sites were given.
