@@ -257,7 +257,7 @@ let fleet: [Target] = [
         [
             "Support", "Certificates", "HTTPFront", "Upstream", "ChunkStore", "OCI", "GoModule", "Access",
             "AutoTLS", "Routing", "RegistryCore", "Prefetch", "NodeConfig", "NodeEnvironment", "FleetModel",
-            "AsyncHTTPClient", "Logging", "NIOCore", "NIOSSL",
+            "Problems", "PullThrough", "AsyncHTTPClient", "Logging", "NIOCore", "NIOSSL",
         ], compact),
     library(
         "FleetSite",
@@ -529,7 +529,8 @@ let testSuites: [Target] = [
         ]),
     tests("IdentityTests", ["Identity", "Gossip", "Access", "FeatureSettings"]),
     tests("SigstoreTests", ["Sigstore", "Support", "Certificates", "NodeTestSupport"]),
-    tests("SiteClientsTests", ["SiteClients", "FleetModel", "HTTPFront", "Support"]),
+    tests(
+        "SiteClientsTests", ["SiteClients", "FleetModel", "HTTPFront", "Problems", "RegistryCore", "Support"]),
     tests("FleetSiteTests", ["FleetSite", "Gossip", "FleetModel", "NodeTestSupport", "Logging"]),
     tests(
         "FleetPlanTests",

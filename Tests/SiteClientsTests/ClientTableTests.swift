@@ -1,3 +1,4 @@
+import Problems
 import Testing
 
 @testable import SiteClients
@@ -41,8 +42,10 @@ struct ClientTableTests {
     private mutating func problems(after seconds: Int64 = 0) -> [String] {
         now += seconds
         table.review(at: now)
-        return table.problems(at: now)
+        return table.problems(at: now).map(\.description)
     }
+
+    private var codes: [String] { table.problems(at: now).map(\.code) }
 
     private var platforms: [String] {
         var reviewed = table
@@ -147,7 +150,7 @@ struct ClientTableTests {
         #expect(
             first.first?.hasPrefix(
                 "1 client (a?[2J? at 10.0.0.7) failed to apply the settings (\"disk full??") == true)
-        #expect(first.allSatisfy { $0.utf8.count <= 400 })
+        #expect(first.allSatisfy { $0.utf8.count <= 420 })
         let saved = table.stored
         now += 60
         setUp("name=a%1B[2J%0A&refresh=yes&applied=other")
@@ -167,6 +170,50 @@ struct ClientTableTests {
             if end == "setup" { setUp("name=till&refresh=yes") } else { now += 14 * Self.day }
             #expect(problems().isEmpty)
         }
+    }
+
+    @Test mutating func allProblemsAreListedAtOnce() {
+        setUp("name=a&refresh=no&applied=disk+full")
+        setUp("name=b&refresh=no&applied=no+awk", from: "10.0.0.8", hosts: ["10.0.0.3"])
+        table.watch(Self.revision("1", registry: "quay.io"), of: "app", isNew: true)
+        table.watch(Self.revision("2", registry: "ghcr.io"), of: "tools", isNew: true)
+        table.addresses.own = ["10.0.0.5"]
+        table.review(at: now)
+        #expect(
+            table.problems(at: now).map { "\($0.code) \($0.subject)" } == [
+                "clients_cut_off 10.0.0.2", "clients_cut_off 10.0.0.3", "client_registry_missing ghcr.io",
+                "client_registry_missing quay.io", "client_setup_failed 10.0.0.7",
+                "client_setup_failed 10.0.0.8",
+            ])
+    }
+
+    @Test mutating func manyReasonsMakeFewProblemsThatCountAllClients() {
+        for number in 0..<50 { setUp("refresh=yes&applied=error+\(number)", from: "10.0.1.\(number)") }
+        let counts = table.problems(at: now).compactMap { $0.facts["count"].flatMap { Int($0) } }
+        #expect(counts.count == ClientTable.groupLimit && counts.reduce(0, +) == 50)
+    }
+
+    @Test mutating func aPendingRestartReplacesAnotherFailureAtOnce() {
+        setUp("name=till&refresh=yes&applied=disk+full")
+        setUp("name=till&refresh=yes&applied=waits&code=restart_pending")
+        #expect(codes == ["restart_pending"])
+        setUp("name=till&refresh=no&applied=waits&code=restart_pending")
+        #expect(codes == ["restart_unconfirmed"])
+        setUp("name=till&refresh=yes&applied=waits&code=of_a_later_release")
+        #expect(codes == ["client_setup_failed"])
+        setUp("name=till&refresh=yes&applied=ok")
+        #expect(codes.isEmpty)
+    }
+
+    @Test(arguments: [
+        ("applied=docker+pulls+from+the+nodes+only+after+a+restart+of+dockerd", true),
+        ("applied=docker+does+not+pull+(x509).+Restart+dockerd+when+its+containers+may+stop", true),
+        ("applied=docker+does+not+pull+(x509).+Restart+dockerd+when+its+containers+may+stop&script=2", false),
+        ("applied=docker+does+not+pull+(disk+full).+Restart+dockerd+when+its+containers+may+stop", false),
+        ("applied=podman+does+not+pull+(x509).+Add+the+node", false),
+    ])
+    func onlyTheMessageOfAnEarlierScriptIsClassified(query: String, isPending: Bool) {
+        #expect((ClientContact(query: query).code == ClientContact.restartPending) == isPending)
     }
 
     @Test mutating func recordsAreBoundedAndExpire() {

@@ -1,5 +1,7 @@
 import FleetModel
 import HTTPFront
+import Problems
+import RegistryCore
 import Testing
 
 @testable import SiteClients
@@ -24,16 +26,50 @@ struct FailedPullTests {
         ] as [(String, Int, String?)])
     func ignoresTheProbesOfClients(target: String, status: Int, name: String?) {
         #expect(
-            PullFailure(Request(target: target, query: "ns=quay.io"), status: status, reason: "")?.name
+            PullFailure(Request(target: target, query: "ns=quay.io"), status: status)?.name
                 == name)
+    }
+
+    private static func unavailable(_ name: String, _ reason: String = "") -> Problem {
+        Problem(.pullUnavailable, subject: name, ["reason": reason])
+    }
+
+    @Test(
+        arguments: [
+            (
+                RegistryError(.forbidden, .denied, "no", detail: ["outside_scope": "a/b"]),
+                "pull_outside_scope"
+            ),
+            (RegistryError(.forbidden, .denied, "a/b is outside the scope of site a"), "pull_denied"),
+            (RegistryError(Status(401), .unauthorized, "log in"), "pull_unauthorized"),
+            (RegistryError(.notFound, .manifestUnknown, "no"), "pull_not_found"),
+            (
+                RegistryError(.notFound, .manifestUnknown, "no", headers: ["Retry-After": "5"]),
+                "pull_unavailable"
+            ),
+            (
+                RegistryError(.notFound, .nameUnknown, "no", headers: ["Retry-After": "5"]),
+                "pull_registry_unknown"
+            ),
+            (RegistryError(.badRequest, .nameInvalid, "no"), "pull_name_invalid"),
+            (RegistryError(.badGateway, .unknown, "no"), "pull_unavailable"),
+        ] as [(RegistryError, String)])
+    func theCauseDoesNotDependOnTheMessage(error: RegistryError, code: String) throws {
+        let request = Request(target: "/v2/a/b/manifests/1", query: nil)
+        let failure = try #require(PullFailure(request, status: error.status.code))
+        #expect(failure.cause(in: error.response).code == code)
+        #expect(failure.cause(in: nil).code == "pull_timed_out")
     }
 
     @Test func aFailureEndsWithASuccessOrAfterADay() {
         var log = FailedPullLog()
         for client in ["a", "b", "b"] {
-            log.add("/1", name: "app:1", reason: "down\n", client: client, at: 100)
+            log.add("/1", cause: Self.unavailable("app:1", "down\n"), client: client, at: 100)
         }
-        #expect(log.summary(at: 100) == [FailedPull(name: "app:1", reason: "down?", clients: 2)])
+        #expect(
+            log.summary(at: 100) == [
+                FailedPull(name: "app:1", reason: "down?", clients: 2, code: "pull_unavailable")
+            ])
         log.noteSuccess("/1", client: "a")
         #expect(log.summary(at: 100).map(\.clients) == [1])
         log.expire(at: 100 + 86_400)
@@ -42,7 +78,9 @@ struct FailedPullTests {
 
     @Test func aChallengeCountsOnlyIfItStaysUnanswered() {
         var log = FailedPullLog()
-        log.add("/1", name: "app:1", reason: "log in", isChallenge: true, client: "a", at: 100)
+        log.add(
+            "/1", cause: Problem(.pullUnauthorized, subject: "app:1", ["reason": "log in"]), client: "a",
+            at: 100)
         #expect(log.summary(at: 105).isEmpty)
         #expect(log.summary(at: 110).count == 1)
     }
@@ -50,9 +88,9 @@ struct FailedPullTests {
     @Test func theLogIsBoundedAndRetriesDoNotReorderIt() {
         var log = FailedPullLog()
         for number in 0..<100 {
-            log.add("/\(number)", name: "\(number)", reason: "", client: "a", at: Int64(number))
+            log.add("/\(number)", cause: Self.unavailable("\(number)"), client: "a", at: Int64(number))
         }
-        log.add("/90", name: "90", reason: "", client: "a", at: 200)
+        log.add("/90", cause: Self.unavailable("90"), client: "a", at: 200)
         #expect(log.essence.count == 32)
         #expect(log.summary(at: 200).map(\.name) == ["99", "98", "97"])
     }

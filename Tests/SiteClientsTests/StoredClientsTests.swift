@@ -32,6 +32,22 @@ struct StoredClientsTests {
         #expect(stored.clients["198.51.100.7"]?.logins == ["till"])
     }
 
+    @Test func readsTheCodesOfFailures() throws {
+        let stored = try #require(
+            try StateFile(Self.directory + "/../pull-causes/clients.json").read(ClientTable.Stored.self))
+        let till = try #require(stored.clients["10.9.0.7"])
+        #expect(till.setupFailure?.code == "restart_pending")
+        let pull = try #require(stored.failures.summary(at: till.lastSeen + 60).first)
+        #expect(pull.code == "pull_outside_scope" && pull.pattern == "oci/site/payroll")
+    }
+
+    @Test func readsAReportWithTheCausesOfFailedPulls() throws {
+        let bytes = try #require(try StateFile(Self.directory + "/../pull-causes/reports").read())
+        let report = try #require(try FleetTable(parsing: bytes).rows.values.first).signed.report
+        let pull = try #require(report.health.failedPulls?.first)
+        #expect(pull.code == "pull_outside_scope" && pull.pattern == "oci/site/payroll")
+    }
+
     @Test func readsAReportWithPulls() throws {
         let bytes = try #require(try StateFile(Self.directory + "/reports").read())
         let report = try #require(try FleetTable(parsing: bytes).rows.values.first).signed.report

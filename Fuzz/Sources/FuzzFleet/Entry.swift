@@ -17,6 +17,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     var sections = ReportSections()
     sections[ReportSections.Tag(1)] = input
     _ = SettingsReport(in: sections)
+    checkFailedPulls(input)
     checkDiagnostics(input, key: key)
     checkProblems(input, key: key)
     var delivery = Rollout.Delivery()
@@ -62,6 +63,20 @@ private func checkProblems(_ input: [UInt8], key: NodeKey) {
         for group in ProblemGroup.problems(at: sites) {
             precondition(group.text.utf8.allSatisfy { $0 >= 0x20 })
         }
+    }
+}
+
+private func checkFailedPulls(_ input: [UInt8]) {
+    let text = String(decoding: input, as: UTF8.self)
+    let limit = Int(input.first ?? 0)
+    precondition(text.shortened(toBytes: limit).utf8.count <= limit)
+    var sections = ReportSections()
+    sections[ReportSections.Tag(7)] = input
+    var pulls: [FailedPull]? = Array(repeating: FailedPull(name: "app:1", reason: "", clients: 1), count: 3)
+    sections.takeCauses(for: &pulls)
+    for pull in pulls ?? [] {
+        let summary = pull.worded(for: .init(site: "shop-a", node: "a")).summary
+        precondition(summary == summary.printableASCII)
     }
 }
 

@@ -152,7 +152,7 @@ struct FleetComponents: Sendable {
             await service.site.progress,
             await service.problems + ofSite
                 + [enrollmentProblem, parts.persistent.profiles.problem.value].compactMap(\.self)
-                + [parts.persistent.settings.problem.value].compactMap(\.self) + clients.problems
+                + [parts.persistent.settings.problem.value].compactMap(\.self)
         )
         let (failedPulls, recovery) = (clients.failedPulls, service.recoveryNotice)
         if !rollouts.isEmpty || !problems.isEmpty || failedPulls?.isEmpty == false || recovery != nil {

@@ -52,10 +52,12 @@ package struct AdmittedRequest: Sendable {
             }
         // Clients check whether a tag exists before they push it, even while the registry is unreachable.
         let isBeforePush = upstream.push != nil && request.method == .head
-        return RegistryFailures.answer(
+        var error = RegistryFailures.answer(
             failure,
             .init(kind: kind, name: target.subject, isMirrored: asked.namespace != nil || isBeforePush),
             refusal: loginError)
+        if failure.isOutsideScope { error.detail[ScopeRefusal.detailKey] = "\(repository)" }
+        return error
     }
 
     /// Returns the error for content that the upstream denied to the identity that requested it.
@@ -73,10 +75,12 @@ package struct AdmittedRequest: Sendable {
 
     /// The error for content that this client may not read.
     package var privacyError: RegistryError {
-        RegistryError(
+        var error = RegistryError(
             admission.refusal(
                 ofPrivate: admission.scope == nil ? "\(repository)" : target.subject, to: request,
                 passesCredentials: upstream.passesCredentials))
+        if admission.scope != nil { error.detail[ScopeRefusal.detailKey] = "\(repository)" }
+        return error
     }
 }
 

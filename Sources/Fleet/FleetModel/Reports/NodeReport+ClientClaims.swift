@@ -1,13 +1,19 @@
-// Any device at a site can cause some of what a node reports. The head office neither acts on that nor repeats a remedy
-// that would widen access for such a device.
+// Any device at a site can cause some of what a node reports. The head office neither acts on that nor repeats a command
+// from such text. Release 0.5.0 reports only sentences, so this file has to inspect them.
 
 extension FailedPull {
-    /// Replaces a parent's refusal whose remedy is a wider scope for the site.
-    package var withoutAdvice: FailedPull {
-        guard reason.contains("outside the scope") || reason.contains("edgenode site set") else {
-            return self
+    /// The length in bytes at which release 0.5.0 cuts a reason.
+    private static let earlierReasonLimit = 160
+
+    /// A failure that release 0.5.0 has reported or stored, without a remedy that is cut off or would widen the scope.
+    var withoutAdvice: FailedPull {
+        var pull = self
+        if reason.contains("outside the scope") || reason.contains("edgenode site set") {
+            pull.reason = "it is outside the site's scope"
+        } else if reason.utf8.count == Self.earlierReasonLimit {
+            pull.reason = reason.withoutLastClause
         }
-        return FailedPull(name: name, reason: "it is outside the site's scope", clients: clients)
+        return pull
     }
 }
 

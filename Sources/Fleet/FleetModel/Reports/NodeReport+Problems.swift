@@ -25,6 +25,7 @@ extension NodeReport.Health {
         var health = classifyingSentence
         health.activeProblems = health.activeProblems?.map { $0.worded(for: node) }
         health.alarmDetails = health.alarmDetails?.map { $0.worded(for: node) }
+        health.failedPulls = health.failedPulls?.map { $0.worded(for: node) }
         return health
     }
 

@@ -89,6 +89,7 @@ extension SignedReport {
         var body: [UInt8] = []
         for detailLimit in Self.detailLimits {
             var shortened = report
+            shortened.sections?.addCauses(of: report.health.failedPulls)
             if detailLimit == 0, report.sections != nil { shortened.sections = ReportSections() }
             let room = bodyLimit - Self.encode(shortened, key.id, detailLimit).count
             shortened.sections?.addProblems(of: report.health, room: max(room, Self.leastProblemRoom))
@@ -228,6 +229,7 @@ extension SignedReport {
         if flags & 128 != 0 {
             var sections = try ReportSections(from: &reader)
             sections.moveProblems(to: &report.health)
+            sections.takeCauses(for: &report.health.failedPulls)
             report.sections = sections
         }
         self.init(report: report, node: node, bytes: bytes)

@@ -67,7 +67,7 @@ package struct RolloutProgress: Codable, Sendable, Equatable {
             activeRevision.map { Int64($0) }, bytes, totalBytes, secondsLeft.map { Int64($0) },
         ]
         for number in numbers { writer.writeOptional(number) }
-        writer.writeTruncated(detail, limit: detailLimit)
+        writer.writeText(detail?.shortened(toBytes: detailLimit) ?? "")
     }
 
     init(from reader: inout WireReader) throws(WireError) {

@@ -102,7 +102,7 @@ package struct ProblemGroup: Sendable, Equatable {
 
     /// Failed pulls do not count as problems of a site, because a client can ask for any name.
     package static func failedPulls(at sites: [FleetStatus.Site]) -> [ProblemGroup] {
-        groups(of: sites) { $0.failedPulls.map { "clients failed to pull \($0.name): \($0.reason)" } }
+        groups(of: sites) { $0.failedPulls.map { "clients failed to pull \($0.name): \($0.explanation)" } }
     }
 
     /// Groups the sites that have equal messages.

@@ -2,6 +2,8 @@
 struct ClientRecord: Codable, Sendable, Equatable {
     struct SetupFailure: Codable, Sendable, Equatable {
         var reason: String
+        /// `ClientContact.restartPending`, or nil for any other failure and in the records of release 0.5.0.
+        var code: String?
         var time: Int64
     }
 

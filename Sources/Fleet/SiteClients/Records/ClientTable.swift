@@ -111,9 +111,8 @@ struct ClientTable: Sendable {
         }
         if contact.applied == "ok" {
             record.setupFailure = nil
-        } else if let reason = contact.applied, abs(now - (record.setupFailure?.time ?? 0)) >= 3600 {
-            // A reason that differs at each refresh would cause a report each time.
-            record.setupFailure = ClientRecord.SetupFailure(reason: reason, time: now)
+        } else if let reason = contact.applied {
+            record.note(ClientRecord.SetupFailure(reason: reason, code: contact.code, time: now))
         }
         record.review(addresses, registries: requiredRegistries(of: address, record), at: now)
         insert(record, at: address)
@@ -208,6 +207,14 @@ struct ClientTable: Sendable {
 }
 
 extension ClientRecord {
+    fileprivate mutating func note(_ failure: SetupFailure) {
+        // A reason that differs at each refresh would cause a report each time.
+        if let known = setupFailure, known.code == failure.code, abs(failure.time - known.time) < 3600 {
+            return
+        }
+        setupFailure = failure
+    }
+
     fileprivate mutating func add(logins added: Set<String>) {
         if !added.isEmpty { logins = added.union(logins ?? []).sorted() }
     }

@@ -1,10 +1,14 @@
 import FleetModel
+import Problems
 
 /// The requests that have failed for clients, until they succeed or age out. Times are seconds since 1970.
 struct FailedPullLog: Codable, Sendable, Equatable {
     private struct Entry: Codable, Sendable, Equatable {
         var name: String
-        var reason: String
+        var reason = ""
+        /// Nil in the file of release 0.5.0.
+        var code: String?
+        var pattern: String?
         /// From when the entry is reported.
         var start: Int64
         /// The time of each client's last failure, by its address.
@@ -28,18 +32,19 @@ struct FailedPullLog: Codable, Sendable, Equatable {
     /// The log without what a client's retries change.
     var essence: [String: Set<String>] { entries.mapValues { Set($0.clients.keys) } }
 
-    /// - Parameter isChallenge: whether the client is expected to repeat the request with its credentials.
-    mutating func add(
-        _ path: String, name: String, reason: String, isChallenge: Bool = false, client: String, at now: Int64
-    ) {
+    /// - Parameter cause: one of `ProblemCatalog.failedPulls`, whose subject is the name of the content.
+    mutating func add(_ path: String, cause: Problem, client: String, at now: Int64) {
         if entries[path] == nil, entries.count >= Self.entryLimit,
             let oldest = entries.min(by: { ($0.value.last, $0.key) < ($1.value.last, $1.key) })
         {
             entries[oldest.key] = nil
         }
-        let start = now + (isChallenge ? Self.challengeDelay : 0)
-        var entry = entries[path] ?? Entry(name: Self.shortened(name), reason: "", start: start)
-        entry.reason = Self.shortened(reason)
+        let start = now + (cause.has(.pullUnauthorized) ? Self.challengeDelay : 0)
+        let name = String(cause.subject.printableASCII.prefix(FailedPull.nameLimit))
+        var entry = entries[path] ?? Entry(name: name, start: start)
+        entry.reason = cause.text.printableASCII.shortened(toBytes: FailedPull.reasonLimit)
+        entry.code = cause.code
+        entry.pattern = cause.facts["pattern"]
         entry.start = min(entry.start, start)
         if entry.clients.count < Self.clientLimit || entry.clients[client] != nil {
             entry.clients[client] = now
@@ -76,18 +81,14 @@ struct FailedPullLog: Codable, Sendable, Equatable {
         let due = entries.sorted { $0.key < $1.key }.map(\.value).filter { $0.start <= now }
         let merged = Dictionary(grouping: due, by: \.name).map { name, same in
             let clients = Set(same.flatMap(\.clients.keys)).count
-            return (
-                start: same[0].start,
-                pull: FailedPull(name: name, reason: same[0].reason, clients: clients).withoutAdvice
-            )
+            let first = same[0]
+            let pull = FailedPull(
+                name: name, reason: first.reason, clients: clients, code: first.code, pattern: first.pattern)
+            return (start: first.start, pull: pull)
         }
         return merged.sorted {
             ($1.pull.clients, $1.start, $0.pull.name) < ($0.pull.clients, $0.start, $1.pull.name)
         }
         .prefix(FailedPull.countLimit).map(\.pull)
-    }
-
-    private static func shortened(_ text: String) -> String {
-        String(text.printableASCII.prefix(FailedPull.textLimit))
     }
 }

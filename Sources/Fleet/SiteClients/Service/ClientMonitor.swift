@@ -8,6 +8,7 @@ import NodeConfig
 import NodeEnvironment
 import OCI
 import Prefetch
+import Problems
 import Support
 import Synchronization
 import Upstream
@@ -65,10 +66,17 @@ package final class ClientMonitor: Sendable {
         self.logger = logger
         readAddresses()
         update { _ in }
+        logger.problems.watch(.site("clients")) { [weak self] in self?.problems ?? [] }
     }
 
     var configuration: NodeConfiguration { settings.withLock { $0 } }
     var now: Int64 { Int64(time(nil)) }
+
+    /// Nil unless the node is enrolled.
+    var siteNode: Problem.SiteNode? {
+        guard let site = configuration.siteProfile?.site else { return nil }
+        return Problem.SiteNode(site: site.name, node: site.nodes.first { $0.key == key }?.name ?? "")
+    }
 
     package func configure(_ configuration: NodeConfiguration, access: AccessRules) {
         settings.withLock { $0 = configuration }
@@ -144,15 +152,15 @@ package final class ClientMonitor: Sendable {
     package var failedPulls: [FailedPull]? {
         guard isActive.load(ordering: .relaxed) else { return nil }
         let current = table.withLock { $0 }
-        return current.stored.failures.filter { current.isClient($0) }.summary(at: now)
+        let node = siteNode
+        return current.stored.failures.filter { current.isClient($0) }.summary(at: now).map {
+            $0.worded(for: node)
+        }
     }
 
-    package var problems: [String] {
+    private var problems: [Problem] {
         isActive.load(ordering: .relaxed) ? table.withLock { $0.problems(at: now) } + platformProblems : []
     }
-
-    /// The one of `problems` that names the clients with the script of an earlier release.
-    package var scriptProblem: String? { table.withLock { $0.scriptProblem(at: now) } }
 
     // MARK: platforms
 
@@ -196,17 +204,18 @@ package final class ClientMonitor: Sendable {
         omittedPlatforms.withLock { $0[rollout] = reasons.isEmpty ? nil : reasons }
     }
 
-    private var platformProblems: [String] {
-        let remedy = "; to choose the platforms, set fleet.platforms"
+    private var platformProblems: [Problem] {
         var problems = omittedPlatforms.withLock { $0 }.flatMap { rollout, reasons in
-            reasons.map { "rollout \(rollout) lacks the clients' platform \($0.key) (\($0.value))" + remedy }
-        }.sorted()
+            reasons.map { platform, reason in
+                Problem(
+                    .platformOmitted, subject: "\(rollout) \(platform)",
+                    ["rollout": rollout, "platform": platform, "reason": reason])
+            }
+        }.mostSevereFirst
         let resources = audience.withLock { $0 }.resources
         let excess = chosenPlatforms(for: nil, resources).excess
         if !resources.isEmpty, !excess.isEmpty, settings.withLock({ $0.fleet.listedPlatforms.isEmpty }) {
-            problems.append(
-                "clients use more platforms than rollouts fetch, which leave out \(excess.joined(separator: ", "))"
-                    + remedy)
+            problems.append(Problem(.tooManyPlatforms, ["platforms": excess.joined(separator: ", ")]))
         }
         return problems
     }

@@ -2,6 +2,7 @@ import ChunkStore
 import FleetModel
 import HTTPFront
 import NIOCore
+import Problems
 import Support
 import Synchronization
 import Upstream
@@ -82,11 +83,7 @@ package struct PullObserver: Responder {
                 let start = ContinuousClock.now
                 let response = await work()
                 guard Task.isCancelled else { return observe(response, to: request) }
-                if .now - start >= Self.shortestTimeout {
-                    noteFailure(
-                        of: request, status: 504,
-                        reason: "the client gave up while the node waited for its upstream")
-                }
+                if .now - start >= Self.shortestTimeout { noteFailure(of: request, response: nil) }
                 return response
             }
         }
@@ -94,7 +91,7 @@ package struct PullObserver: Responder {
 
     private func observe(_ response: Response, to request: Request) -> Response {
         guard response.status.code < 400 else {
-            noteFailure(of: request, status: response.status.code, reason: response.failureReason)
+            noteFailure(of: request, response: response)
             return response
         }
         guard Self.isForManifest(request.target) else {
@@ -116,10 +113,13 @@ package struct PullObserver: Responder {
         return response
     }
 
-    private func noteFailure(of request: Request, status: Int, reason: @autoclosure () -> String) {
+    /// - Parameter response: nil if the client has given up.
+    private func noteFailure(of request: Request, response: Response?) {
+        let status = response?.status.code ?? 504
         guard request.target.utf8.count <= 512, let client = client(of: request),
-            let failure = PullFailure(request, status: status, reason: reason())
+            let failure = PullFailure(request, status: status)
         else { return }
+        let cause = failure.cause(in: response)
         let now = monitor.now
         // Refused credentials are not checked again, which would count as a second attempt to guess them.
         let logins = status == 401 ? [] : monitor.logins(of: request, from: client)
@@ -128,8 +128,7 @@ package struct PullObserver: Responder {
             table.noteLogins(logins, of: client, at: now)
             if let digest = failure.digest { table.noteFailedPull(of: digest.description, by: client) }
             table.stored.failures.add(
-                request.target, name: failure.name, reason: failure.reason, isChallenge: status == 401,
-                client: table.addresses.key(of: client), at: now)
+                request.target, cause: cause, client: table.addresses.key(of: client), at: now)
         }
     }
 
@@ -157,8 +156,8 @@ package struct PullObserver: Responder {
             var response = await StoreUse.unrecorded { await inner.respond(to: request).response() }
             response.servedFrom = nil
             if response.status.code >= 400 {
-                response.headers.add(
-                    ReleaseCheck.reasonHeader, String(response.failureReason.printableASCII.prefix(200)))
+                let reason = response.failureReason.printableASCII.shortened(toBytes: FailedPull.reasonLimit)
+                response.headers.add(ReleaseCheck.reasonHeader, reason)
             }
             return response
         }

@@ -9,6 +9,7 @@ import NodeConfig
 import NodeEnvironment
 import OCI
 import Prefetch
+import Problems
 import Support
 import Synchronization
 import Upstream
@@ -97,8 +98,13 @@ package struct ReleaseCheck {
         } catch {
             try Task.checkCancellation()
             return "the node's listener at \(origin) does not answer (\(error)); "
-                + "see edgenode doctor on that node, and its limits.connections"
+                + "check its limits.connections, and \(diagnosis)"
         }
+    }
+
+    private var diagnosis: String {
+        guard let node = monitor.siteNode else { return "run edgenode doctor on that node" }
+        return "run at the head office: edgenode site doctor \(ShellText.argument(node.site))"
     }
 
     /// Whether a listener on `::` also accepts IPv4, which works where IPv6 is disabled on loopback.
@@ -138,8 +144,8 @@ package struct ReleaseCheck {
                 guard response.status.code >= 400 else { continue }
                 let reason =
                     response.headers.first(name: Self.reasonHeader) ?? "HTTP status \(response.status.code)"
-                return
-                    "clients cannot pull \(resource.name): \(reason); run on that node: edgenode why \(resource.name)"
+                let remedy = response.status.code == 403 ? "change the rule that denies it" : diagnosis
+                return "clients cannot pull \(resource.name): \(reason); \(remedy)"
             }
         }
         return nil

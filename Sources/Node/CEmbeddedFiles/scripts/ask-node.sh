@@ -4,6 +4,8 @@
 
 # The node reports clients whose version is below ClientRecord.currentScriptVersion.
 script_version=2
+# The result that ask_node sends with the code restart_pending.
+restart_pending='docker waits for a restart of dockerd'
 
 # Prints the machine's platform as images name it.
 client_platform() {
@@ -35,9 +37,10 @@ curl_node() {
 # ask_node HOST:PORT CA_FILE REFRESH RESULT: sets $answer, and returns 0 if the CA verifies the node, 1 if the node is
 # unreachable, and 2 if its certificate is rejected. A node of release 0.4.0 has no data, so its answer is empty.
 ask_node() {
+    [ "$4" = "$restart_pending" ] && result_code=restart_pending || result_code=''
     # Without --capath, curl would also trust the system's CAs.
     answer=$(curl_node "$1" "/client-config/refresh?$(client_query)&$3" --cacert "$2" --capath /proc/self/fdinfo \
-        -G ${4:+--data-urlencode "applied=$4"} -d "script=$script_version")
+        -G ${4:+--data-urlencode "applied=$4"} ${result_code:+-d "code=$result_code"} -d "script=$script_version")
     case $(printf '%s\n' "$answer" | tail -n 1) in
     0) answer=$(printf '%s\n' "$answer" | sed '$d') ;;
     22) answer= ;;

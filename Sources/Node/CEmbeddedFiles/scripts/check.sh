@@ -4,6 +4,11 @@
 
 configured='' uses_cri='' answering='' silent='' has_checked='' check_failure='' failed_clients=''
 containerd_socket=/run/containerd/containerd.sock
+# The dockerd_start of a dockerd that needs a restart to use its proxy.
+outdated_dockerd=''
+# Each prints a text that changes whenever one of its daemons starts.
+dockerd_start() { stat -c %y /var/run/docker.pid 2>/dev/null; }
+daemon_starts() { echo "started $(dockerd_start)/$(stat -c %y "$containerd_socket" 2>/dev/null)"; }
 is_present() { command -v "$1" >/dev/null 2>&1; }
 unchecked() { printf '%s\n' "not checked: $1"; }
 fail_check() {
@@ -117,6 +122,7 @@ pull_with_go() {
         GOMODCACHE="$scratch/modules" GONOSUMDB=edgenode.invalid go list -m "edgenode.invalid/check@v0.0.0-$tag")
 }
 check_docker_pulls() {
+    [ -z "$outdated_dockerd" ] || return 0
     # Any request would start a dockerd that systemd activates on demand.
     if { systemctl -q is-active docker.socket && ! systemctl -q is-active docker; } 2>/dev/null ||
         ! { [ "${DOCKER_HOST-}" ] || [ -S /var/run/docker.sock ]; } ||
@@ -159,9 +165,12 @@ check_podman_pulls() {
     unchecked "$tool, because the node is not its mirror for $check_registries"
 }
 # check_clients SITE CA HOSTS_DIR REGISTRIES: SITE is "site" or empty. Docker pulls from all REGISTRIES, others from the first.
+# shellcheck disable=SC2154 # ask-node.sh sets $restart_pending.
 check_clients() {
-    is_site=$1 check_ca=$2 check_hosts=$3 check_registries=$4 client=''
+    is_site=$1 check_ca=$2 check_hosts=$3 check_registries=$4 client='' checked_daemons=$(daemon_starts)
     [ -z "$root" ] && [ "$configured" ] || return 0
+    [ "$outdated_dockerd" = "$(dockerd_start)" ] || outdated_dockerd=''
+    [ -z "$outdated_dockerd" ] || { client=docker && fail_check "$restart_pending"; client=''; }
     if ! { is_present curl && is_present timeout && scratch=$(mktemp -d); }; then
         unchecked 'any client, because that needs curl, timeout and a temporary directory'
         return
@@ -191,16 +200,18 @@ report_check() {
 }
 store_check() {
     [ "$check_failure" ] || { rm -f "$relay_dir/failed-check" && return; }
-    write_lines "$relay_dir/failed-check" "$check_failure" "${failed_clients:-$configured}" "$uses_cri" "$check_registries"
+    write_lines "$relay_dir/failed-check" "$check_failure" "${failed_clients:-$configured}" "$uses_cri" "$check_registries" \
+        "$checked_daemons" "$outdated_dockerd"
 }
-# repeat_failed_check CA: prints the stored failure. The pulls are repeated every five minutes, until they succeed.
+# repeat_failed_check CA: prints the stored failure. The pulls are repeated every five minutes and after a restart of
+# dockerd or containerd, until they succeed.
 repeat_failed_check() (
     [ -s "$relay_dir/failed-check" ] || { cat "$relay_dir/refusal" 2>/dev/null; return 0; }
-    { read -r earlier && read -r configured && read -r uses_cri && read -r names; } <"$relay_dir/failed-check"
-    if [ "$(find "$relay_dir/failed-check" -mmin +5)" ]; then
+    { read -r earlier && read -r configured && read -r uses_cri && read -r names && read -r daemons && read -r outdated_dockerd; } <"$relay_dir/failed-check"
+    if [ "$daemons" != "$(daemon_starts)" ] || [ "$(find "$relay_dir/failed-check" -mmin +5)" ]; then
         nodes=$relay_url
         check_clients site "$1" /etc/containerd/certs.d "$names" >/dev/null 2>&1
-        [ "$check_failure" ] || [ "$has_checked" ] || check_failure=$earlier
+        [ "$check_failure" ] || [ "$has_checked" ] || [ "$earlier" = "$restart_pending" ] || check_failure=$earlier
         store_check
         earlier=$check_failure
     fi

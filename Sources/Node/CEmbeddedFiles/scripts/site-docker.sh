@@ -119,6 +119,7 @@ configure_without_proxy() {
 dockerd_uses_proxy() { [ "$dockerd_proxy $dockerd_no_proxy" = "$docker_proxy $docker_no_proxy" ]; }
 # activate_docker_proxy PORTS HEAD_OFFICE_NAMES [restart]: runs after docker's files are written. The entries that
 # release 0.4.0 made in /etc/hosts stay until dockerd no longer needs them.
+# shellcheck disable=SC2034 # check.sh reads $outdated_dockerd.
 activate_docker_proxy() {
     if [ -z "$proxy_method" ] || dockerd_uses_proxy; then
         if [ "$proxy_method" ] || docker_has_mirrors; then set_hosts ''; fi
@@ -134,8 +135,10 @@ activate_docker_proxy() {
         [ -z "$root" ] || say "note: if dockerd is running, restart it"
     elif [ -z "$3" ] && ! can_restart_dockerd; then
         reload_docker
+        outdated_dockerd=$(dockerd_start)
         refuse "docker pulls from the nodes only after a restart of dockerd, which stops the running containers. Restart it at a convenient time, or add ?restart=yes to the URL"
     elif ! restart_dockerd; then
+        outdated_dockerd=$(dockerd_start)
         refuse "docker pulls from the nodes only after a restart of dockerd, and the script could not restart it. Restart it yourself"
     elif dockerd_uses_proxy; then
         set_hosts ''
