@@ -78,6 +78,19 @@ import Testing
         #expect([byHand].alarmHint == nil)
     }
 
+    @Test func equalFailedPullsShareALine() {
+        let pull = FailedPull(
+            name: "app:1", reason: "", clients: 1, code: "pull_outside_scope", pattern: "oci/r/app")
+        let sites = ["a", "b"].map { name in
+            var site = self.site(name, ["n": []], state: .ok)
+            site.nodes[0].health?.failedPulls = [pull.worded(for: Problem.SiteNode(site: name, node: "n"))]
+            return site
+        }
+        let groups = ProblemGroup.failedPulls(at: sites)
+        #expect(members(groups) == ["a b"])
+        #expect(groups.first?.text.hasSuffix("edgenode site set SITE --allow oci/r/app") == true)
+    }
+
     @Test func aCriticalProblemIsAnErrorOnlyWhileItLasts() {
         let critical = problem("broken", .critical)
         let during = site("a", ["n": [critical]], alarms: [critical])

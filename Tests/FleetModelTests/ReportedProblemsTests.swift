@@ -107,6 +107,9 @@ import Testing
         let alarm = problem("d", .event)
         let ignored = [problem("e", .warning), Problem(.rolloutFailed, subject: "till", ["reason": "why"])]
         #expect(report([old, new], alarms: [alarm]).health.problem == new.description)
+        let script = problem("client_script_outdated", since: 3)
+        #expect(report([old, script]).health.problem == old.description)
+        #expect(report([script]).health.problem == script.description)
         #expect(report([old, new, fatal]).health.problem == fatal.description)
         #expect(report(ignored, alarms: [alarm]).health.problem == alarm.description)
         #expect(report(ignored).health.problem == nil)

@@ -14,9 +14,13 @@ extension NodeReport.Health {
         problem = Self.mostImportant(of: reported)?.description ?? lastAlarm
     }
 
-    /// Among errors of equal severity the newest wins, so that one that lasts for weeks hides no other.
+    /// Among errors of equal severity the newest wins, so that one that lasts for weeks hides no other. An outdated
+    /// script comes last, because it is new after every upgrade and lasts until every client has been visited.
     private static func mostImportant(of problems: [Problem]) -> Problem? {
-        problems.errors.max { ($0.severity, $0.since ?? 0) < ($1.severity, $1.since ?? 0) }
+        func rank(_ problem: Problem) -> (Problem.Severity, Int64) {
+            (problem.severity, problem.has(.clientScriptOutdated) ? .min : problem.since ?? 0)
+        }
+        return problems.errors.max { rank($0) < rank($1) }
     }
 
     /// Returns the health with a code for every problem, in the words of this release.

@@ -67,9 +67,7 @@ package struct ProblemGroup: Sendable, Equatable {
         if entries.allSatisfy({ $0.item.problem.remedy == newest.problem.remedy }) {
             return newest.label + newest.problem.description
         }
-        let isOneSite = entries.allSatisfy { $0.site == entries[0].site }
-        let placeholder = Problem.SiteNode(site: isOneSite ? entries[0].site : "SITE", node: "NODE")
-        return newest.label + newest.problem.worded(for: placeholder).description
+        return newest.label + newest.problem.worded(for: placeholder(for: entries.map(\.site))).description
     }
 
     private static func newest(of entries: [Entry]) -> SiteProblem {
@@ -84,12 +82,15 @@ package struct ProblemGroup: Sendable, Equatable {
 
     /// The reasons why a rollout has failed.
     package static func failures(of rollout: String, at sites: [FleetStatus.Site]) -> [ProblemGroup] {
-        let failed = sites.filter { $0.rollouts[rollout]?.state == .failed }
-        var outputs: [String: String] = [:]
-        for site in failed { outputs[site.name] = site.rollouts[rollout].flatMap(output) }
-        var found = groups(of: failed) { ["failed: \($0.rollouts[rollout]?.detail ?? "see the node's log")"] }
-        for index in found.indices { found[index].output = outputs[found[index].members[0].site] }
-        return found
+        let failed = sites.compactMap { site in site.rollouts[rollout].map { (site: site.name, progress: $0) }
+        }
+        .filter { $0.progress.state == .failed }
+        let groups = partition(failed, by: \.progress.detail).map { equal in
+            ProblemGroup(
+                text: "failed: \(equal[0].progress.detail ?? "see the node's log")",
+                members: equal.map { Member(site: $0.site) }, output: output(of: equal[0].progress))
+        }
+        return largestFirst(groups)
     }
 
     /// Nil if the failure is not the program's, as when a download fails after an earlier revision's program has.
@@ -102,19 +103,28 @@ package struct ProblemGroup: Sendable, Equatable {
 
     /// Failed pulls do not count as problems of a site, because a client can ask for any name.
     package static func failedPulls(at sites: [FleetStatus.Site]) -> [ProblemGroup] {
-        groups(of: sites) { $0.failedPulls.map { "clients failed to pull \($0.name): \($0.explanation)" } }
+        let entries = sites.flatMap { site in site.failedPulls.map { (site: site.name, pull: $0) } }
+        let parts = partition(entries) { entry -> [String?] in
+            let hasSiteRemedy = entry.pull.remedy != entry.pull.worded(for: nil).remedy
+            return [
+                entry.pull.name, entry.pull.reason, entry.pull.code, entry.pull.pattern, "\(hasSiteRemedy)",
+            ]
+        }
+        let groups = parts.map { equal in
+            var pull = equal[0].pull
+            if equal.contains(where: { $0.pull.remedy != pull.remedy }) {
+                pull.remedy = pull.worded(for: placeholder(for: equal.map(\.site))).remedy
+            }
+            return ProblemGroup(
+                text: "clients failed to pull \(pull.name): \(pull.explanation)",
+                members: partition(equal, by: \.site).map { Member(site: $0[0].site) })
+        }
+        return largestFirst(groups)
     }
 
-    /// Groups the sites that have equal messages.
-    private static func groups(of sites: [FleetStatus.Site], messages: (FleetStatus.Site) -> [String])
-        -> [ProblemGroup]
-    {
-        let entries = sites.flatMap { site in messages(site).map { (site: site.name, text: $0) } }
-        return largestFirst(
-            partition(entries, by: \.text).map { equal in
-                let members = partition(equal, by: \.site).map { Member(site: $0[0].site) }
-                return ProblemGroup(text: equal[0].text, members: members)
-            })
+    /// Stands for several nodes in a remedy.
+    private static func placeholder(for sites: [String]) -> Problem.SiteNode {
+        Problem.SiteNode(site: Set(sites).count == 1 ? sites[0] : "SITE", node: "NODE")
     }
 
     private static func largestFirst(_ groups: [ProblemGroup]) -> [ProblemGroup] {
