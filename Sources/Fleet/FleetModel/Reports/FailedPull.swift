@@ -40,7 +40,7 @@ package struct FailedPull: Codable, Sendable, Equatable {
     /// - Parameter node: the enrolled node that has seen it. Nil selects the remedy for the node's own machine.
     package func worded(for node: Problem.SiteNode?) -> FailedPull {
         guard let code else { return withoutAdvice }
-        guard ProblemCatalog.failedPulls.contains(where: { $0.name == code }) else { return self }
+        guard ProblemCatalog.failedPulls.codes.contains(where: { $0.name == code }) else { return self }
         var worded = self
         if let pattern, !Self.isPlainName(pattern) { worded.pattern = nil }
         var facts = ["reason": reason]

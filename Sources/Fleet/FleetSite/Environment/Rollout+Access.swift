@@ -61,11 +61,15 @@ extension Rollout.Content {
             return resource.pattern
         }
         guard let first = patterns.min() else { return }
+        let place =
+            environment.siteKeys == nil
+            ? "on that node, and reload it"
+            : "with edgenode site config \(environment.site.name) at the head office, unless the node's own file has them"
         throw ContentFailure(
             .invalid,
             "installed, but no client of \(environment.name) may pull \(first)"
                 + (patterns.count > 1 ? " and \(patterns.count - 1) more" : "")
-                + "; on that node, put an [[access.rule]] with content = \"\(first)\", grant = \"private\" and "
-                + "who = \"anyone\" (or the clients' logins) before its other rules, and reload")
+                + "; put an [[access.rule]] with content = \"\(first)\", grant = \"private\" and "
+                + "who = \"anyone\" (or the clients' logins) before the other rules, \(place)")
     }
 }
