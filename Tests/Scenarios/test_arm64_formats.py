@@ -61,6 +61,7 @@ SCENARIOS = {
     "partial-offer": ["test_partials.Offers.test_the_stored_offer_is_served"],
     "platform-claims": ["test_guests.Platforms.test_the_stored_claims_apply"],
     "protections": ["test_protection.Pins.test_the_released_records_are_read"],
+    "pull-causes": ["test_client_problems.Reports.test_the_stored_codes_apply", "test_client_problems.StoredReport"],
     "recovery": ["test_recovery.Decisions.test_the_released_formats_open"],
     "registry-authority": ["test_registry_tunnel.Protocol.test_a_stored_ca_is_kept"],
     "registry-hosts": ["test_image_names.Requests.test_stored_names_of_an_earlier_release_apply"],

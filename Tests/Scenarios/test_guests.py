@@ -69,14 +69,14 @@ class Guests(GuestScenario):
         self.release("2")
         self.assertEqual(self.stored("2"), ["arm64"])
 
-    def test_the_head_office_does_not_advise_a_wider_scope(self) -> None:
+    def test_the_head_office_advises_a_rollout_before_a_wider_scope(self) -> None:
         self.site("set", "shop-a", "--scope", "rollouts")
         self.expect(self.hq.push("site/payroll", "1", Image("payroll"), self.hq.ci), 201)
         self.release("1")
         self.assertEqual(self.get("/v2/site/payroll/manifests/1"), 403)
         shown = wait_until(lambda: "payroll" in (text := self.hq.command("fleet", check=False).stdout) and text, "the failure is reported")
-        self.assertIn("outside the site's scope", shown)
-        self.assertNotIn("--allow", shown)
+        self.assertRegex(shown, "outside the site's scope; if the site needs it, roll it out.* all devices .*--allow oci/site/payroll\n")
+        self.assertEqual(site_of(self.hq, "shop-a")["state"], "ok")
 
 
 class Platforms(GuestScenario):

@@ -5,6 +5,7 @@ import http.client
 import io
 import json
 import os
+import re
 import shutil
 import socket
 import ssl
@@ -162,6 +163,23 @@ class Docker(TunnelScenario):
     def assert_pulls(self):
         for name in f"{HEAD_OFFICE}/site/till:1", f"{ADDRESS}/site/till:1", f"{OTHER}/team/app:1":
             self.till.run(f"docker pull {name}")
+
+    def test_a_pending_restart_ends_at_the_first_refresh_after_it(self):
+        def codes():
+            self.till.run("systemctl start edgenode-refresh", check=False)
+            status = json.loads(self.shop.command("status", "--json", check=False).stdout)
+            return re.findall(r'"code": "((?:restart|client)_\w+)"', json.dumps(status))
+
+        self.till.run("""
+            systemctl start docker && tar -c -T /dev/null | docker import - empty
+            docker run -d --name app --network none -v /usr:/usr -v /usr/lib:/lib -v /usr/lib64:/lib64 empty /usr/bin/sleep 600""")
+        self.assertNotIn("does not pull", self.apply(status=73))
+        self.assertEqual(codes(), ["restart_pending"])
+        self.till.run("touch -d '10 minutes ago' /etc/edgenode-relay/failed-check")
+        self.assertEqual(codes(), ["restart_pending"])
+        self.till.run("docker kill app && systemctl restart docker")
+        self.assertEqual(codes(), [])
+        self.assert_pulls()
 
     def test_docker_keeps_its_proxy_and_its_containers(self):
         proxy = self.serve(Server())

@@ -1610,6 +1610,9 @@ components:
         name: {type: string, description: The requested name.}
         reason: {type: string, description: Why the last attempt failed.}
         clients: {type: integer, description: The number of clients whose last attempt failed.}
+        code: {type: string, description: "The cause, such as `pull_outside_scope`. Absent for release 0.5.0."}
+        pattern: {type: string, description: "For `pull_outside_scope`, the content pattern of the repository or module."}
+        remedy: {type: string, description: What to do. Absent if the code is unknown.}
 
     RolloutProgress:
       type: object
