@@ -600,6 +600,7 @@ let testSuites: [Target] = [
         "NodeEnvironmentTests",
         ["NodeConfig", "NodeEnvironment", "NodeTestSupport", "OCI", "Support", "Upstream"]),
     tests("NodeLoggingTests", ["Logging", "NodeLogging", "NodeTestSupport", "PullThrough"]),
+    tests("ProblemsTests", ["Problems", "ProblemTestSupport", "Logging"]),
     tests("ContainerdConfigTests", ["ContainerdConfig"]),
     tests(
         "ClientConfigTests",

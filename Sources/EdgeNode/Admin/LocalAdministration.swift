@@ -7,6 +7,7 @@ import Holds
 import Hosting
 import NodeHealth
 import Prefetch
+import Problems
 import Replication
 import Retention
 import StatusReport
@@ -100,10 +101,11 @@ package struct LocalAdministration: StoreAdministration {
         var originals = 0
         for damage in report.damaged {
             let quarantined = store.quarantinedNames(of: damage.digest)
-            let consequence = await content.consequence(
-                ofCorrupt: damage.digest, names: queued[damage.digest] ?? quarantined ?? [])
-            if consequence != nil || quarantined != nil { originals += 1 }
-            summary.damaged.append("\(damage.digest): \(damage.what)" + (consequence.map { "; \($0)" } ?? ""))
+            let events = await content.events(
+                ofCorrupt: damage.digest, reason: damage.what, names: queued[damage.digest] ?? quarantined ?? [])
+            if !events.isEmpty || quarantined != nil { originals += 1 }
+            let explanation = events.map(\.description).joined(separator: ". ")
+            summary.damaged.append(events.isEmpty ? "\(damage.digest): \(damage.what)" : explanation)
         }
         await content.hosted.refresh()
         let health = try await HostedHealthMonitor.threads.get().run { content.health() }

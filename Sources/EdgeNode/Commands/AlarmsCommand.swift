@@ -1,4 +1,5 @@
 import ArgumentParser
+import StatusReport
 import StatusUI
 import Support
 
@@ -7,8 +8,9 @@ struct AlarmsCommand: AsyncParsableCommand {
         commandName: "alarms",
         abstract: "List the running node's alarms.",
         discussion: """
-            Alarms are the last 20 critical messages in the node's log. They also appear on the status page \
-            and in `edgenode status` and `edgenode doctor` until you clear them with --seen.
+            An alarm records an event, such as a corrupt layer that was discarded, or the start of a critical \
+            problem. The last 20 also appear on the status page and in `edgenode status` and `edgenode doctor` \
+            until you clear them with --seen.
 
             EXAMPLES
               edgenode alarms
@@ -20,12 +22,11 @@ struct AlarmsCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try options.loadForRunningNode().runningNode()
-        let alarms = try await client.status().report.node.alarms
-        for alarm in alarms { Terminal.show(alarm) }
+        let alarms = try await client.status().report.node.listedAlarms
+        for alarm in alarms { Terminal.show("\(alarm)") }
         guard seen, let last = alarms.last else { return }
-        // Each alarm starts with its timestamp.
         let answer = try await client.get(
-            "\(AlarmAcknowledgementResponder.path)?until=\(last.prefix { $0 != " " })", method: .delete)
+            "\(AlarmAcknowledgementResponder.path)?until=\(last.time)", method: .delete)
         guard answer.status == 303 else { throw CommandFailure(.unavailable, answer.text) }
     }
 }

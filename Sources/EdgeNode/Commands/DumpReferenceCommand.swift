@@ -1,5 +1,6 @@
 import ArgumentParser
 import NodeConfig
+import Problems
 import StatusReport
 
 /// Prints the input of scripts/generate_reference.py. The format is not part of the released interface.
@@ -16,10 +17,35 @@ struct DumpReferenceCommand: ParsableCommand {
             let commands: [String]
         }
 
+        /// The wording has each fact's name in capitals.
+        struct Code: Encodable {
+            let name: String
+            let severity: Problem.Severity
+            let summary: String
+            let text: String
+            let remedy: String
+            let siteRemedy: String?
+
+            init(_ code: ProblemCode) {
+                name = code.name
+                severity = code.severity
+                summary = code.summary
+                text = code.text.filled(with: [:])
+                remedy = code.remedy.filled(with: [:])
+                siteRemedy = code.siteRemedy?.filled(with: [:])
+            }
+        }
+
+        struct Section: Encodable {
+            let title: String
+            let codes: [Code]
+        }
+
         let groups: [Group]
         let settings: [SettingNames]
         /// In the Prometheus text format.
         let metrics: String
+        let problems: [Section]
     }
 
     func run() throws {
@@ -31,7 +57,10 @@ struct DumpReferenceCommand: ParsableCommand {
                     title: group.title, commands: group.commands.compactMap { $0.configuration.commandName })
             },
             settings: try NodeConfiguration.parse(text, environment: ["HOME": "/"]).names,
-            metrics: try Metrics.example().render())
+            metrics: try Metrics.example().render(),
+            problems: ProblemCatalog.sections.map {
+                .init(title: $0.title, codes: $0.codes.map(Description.Code.init))
+            })
         try Terminal.show(json: description)
     }
 }

@@ -3,6 +3,7 @@ import FoundationEssentials
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import Problems
 import StatusUI
 import Support
 
@@ -110,7 +111,7 @@ struct PeersCommand: AsyncParsableCommand {
                 lines.append("not trusted in their zone: \(abridged(names.sorted(), to: 20)); \(reason)")
             }
         }
-        lines += report.sharedKeys
+        lines += report.sharedKeyProblems.map(\.text)
         for one in report.refused ?? [] { lines.append("\(short(one.node)) is refused: \(one.reason)") }
         for one in report.refusedBy ?? [] { lines.append("\(one.address): \(one.reason)") }
         return lines

@@ -143,11 +143,7 @@ enum StatusTable {
         var rows: [Row] = []
         for check in node.checks ?? [] { rows.append((check.name, check.summary)) }
         if let keep = node.keep { rows.append(("keep", keep.summary)) }
-        for notice in node.hosted?.cautions ?? [] { rows.append(("WARNING", notice.description)) }
-        for notice in node.hosted?.problems ?? [] { rows.append(("PROBLEM", notice.description)) }
-        for problem in node.problems { rows.append(("PROBLEM", problem)) }
-        for alarm in node.alarms { rows.append(("ALARM", alarm)) }
-        return rows
+        return rows + node.problemRows
     }
 
     static func rollout(_ name: String, _ progress: RolloutProgress) -> String {

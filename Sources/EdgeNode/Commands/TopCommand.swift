@@ -99,7 +99,8 @@ enum TopTable {
         }
         let down = node.upstreams.filter { !$0.isHealthy }
         if !down.isEmpty { lines += [""] + down.map { "upstream DOWN  \($0.configuredURL) \($0.detail)" } }
-        if !node.alarms.isEmpty { lines += [""] + node.alarms.map { "ALARM  \($0)" } }
+        let problems = node.problemRows.map { label, text in "\(label)  \(text)" }
+        if !problems.isEmpty { lines += [""] + problems }
         return lines
     }
 }

@@ -7,6 +7,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
+import StatusReport
 import Support
 
 /// The checks of `edgenode doctor`. They run in the node, or in the command if no node can run them.
@@ -23,13 +24,16 @@ struct Doctor: Sendable {
     func findings(offline: Bool) async throws -> [Finding] {
         let served = await served()
         let (local, key) = try await DataDirectory.threads.get().run { localFindings(served: served) }
-        var findings = local + (await node(ClusterChecks(configuration: saved, key: key)))
+        let (ofNode, status) = await node(ClusterChecks(configuration: saved, key: key))
+        var findings = local + ofNode
         if !offline {
             findings += await SiteChecks(configuration).login()
             findings += await UpstreamChecks.findings(configuration, version: Version.text)
             findings += await BucketChecks.findings(configuration, version: Version.text)
         }
-        return findings
+        guard let status else { return findings }
+        let site = configuration.enrollment?.profile.site.name
+        return findings + ProblemFindings.findings(status, besides: findings, site: site)
     }
 
     static func finding(forConfiguration file: String?) -> Finding {
@@ -59,15 +63,18 @@ struct Doctor: Sendable {
     }
 
     /// Checks the running node, or runs the checks that are possible when none is running.
-    private func node(_ cluster: ClusterChecks) async -> [Finding] {
+    /// - Returns: the findings, and the status of a running node.
+    private func node(_ cluster: ClusterChecks) async -> ([Finding], NodeStatus?) {
         let machine = MachineChecks(configuration: configuration)
         do {
-            guard let running = try running.get() else { return await absent(machine, cluster) }
-            return try await present(NodeClient(running, in: machine.folder), running, cluster)
+            guard let running = try running.get() else { return (await absent(machine, cluster), nil) }
+            let client = NodeClient(running, in: machine.folder)
+            let status = try await client.status().report.node
+            return (try await present(client, status, process: running.process, cluster), status)
         } catch is NodeClient.Unreachable {
-            return await absent(machine, cluster)
+            return (await absent(machine, cluster), nil)
         } catch {
-            return [.bad("node", "\(error)")]
+            return ([.bad("node", "\(error)")], nil)
         }
     }
 
@@ -90,22 +97,15 @@ struct Doctor: Sendable {
     }
 
     private func present(
-        _ client: NodeClient, _ running: RunFile, _ cluster: ClusterChecks
+        _ client: NodeClient, _ status: NodeStatus, process: Int32, _ cluster: ClusterChecks
     ) async throws -> [Finding] {
-        let status = try await client.status().report.node
         var findings: [Finding] = []
-        if let reason = status.notReadyBecause {
-            findings.append(.bad("node", "running, but not ready: \(reason)"))
-        } else {
-            findings.append(
-                .good("node", "version \(status.version) is running as process \(running.process)"))
+        if status.notReadyBecause == nil {
+            findings.append(.good("node", "version \(status.version) is running as process \(process)"))
         }
-        // The local findings already have this problem.
-        let reported = try await StateFile.onThread { [saved] in saved.membershipNotice?.description }
-        findings += status.problems.filter { $0 != reported }.map { .bad("node", $0) }
         // The other upstreams are probed directly.
         for upstream in status.upstreams where !upstream.isHealthy {
-            if upstream.name.hasPrefix("git ") {
+            if upstream.isGitServer {
                 findings.append(
                     .warning(
                         "git", "\(upstream.url): \(upstream.detail)",
@@ -118,9 +118,6 @@ struct Doctor: Sendable {
         findings += HostingChecks.findings(status.hosted)
         if let fleet = try? await client.fleet() {
             findings += FleetChecks.findings(fleet, cluster.configuration)
-        }
-        findings += status.alarms.map {
-            .bad("alarm", $0, "see the node's log; once that is resolved, run edgenode alarms --seen")
         }
         // An older node does not support this call.
         if let damage = try? await client.checkIndex() {
@@ -135,7 +132,7 @@ struct Doctor: Sendable {
             return findings
         }
         let mode = cluster.configuration.mode.cluster
-        findings += members.sharedKeys.map { .bad("key", $0, "on the cloned machine, \(mode.cloneRemedy)") }
+        findings += cluster.sharedKeys(members)
         findings += cluster.trust(members)
         if case .site(let list, _, _) = mode, list.members.count == 1 { return findings }
         if cluster.isOnlyPod, members.peers.isEmpty { return findings }
@@ -144,7 +141,7 @@ struct Doctor: Sendable {
         // A rejection shows that the network path works, so skip the connectivity findings.
         if connectivityProbes.isEmpty, !refusals.isEmpty { return findings + refusals }
         findings += refusals
-        findings += ClusterChecks.findings(connectivityProbes)
+        findings += ClusterChecks.findings(connectivityProbes, isEnrolled: saved.mode.isEnrolled)
         findings += await cluster.seeds(except: Set(connectivityProbes.map(\.address)))
         return findings
     }

@@ -7,6 +7,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
+import Problems
 import SiteClients
 import Support
 import Synchronization
@@ -23,6 +24,10 @@ final class ConfigurationReloader: Sendable {
         let control: HTTPServer
         let warming: ScheduledWarming
     }
+
+    // Loading the certificate does not load the other files, so their problems end separately.
+    private static let certificateSource = ProblemSource.node("certificate files")
+    private static let secretSource = ProblemSource.node("secret files")
 
     private let parts: NodeComponents
     private let reading: Reading?
@@ -73,7 +78,7 @@ final class ConfigurationReloader: Sendable {
     func serves(_ server: HTTPServer, _ control: HTTPServer, _ warming: ScheduledWarming) {
         fronts.withLock { $0 = Servers(server: server, control: control, warming: warming) }
         parts.clients.setListeners(server.addresses)
-        if let tls = parts.configuration.servedTLS { tellEnd(of: tls) }
+        if let tls = parts.configuration.servedTLS { recordExpiry(of: tls) }
         parts.names.serve(
             NameLearner.Server(
                 apply: { [weak self] in try await self?.applyLearnedNames() },
@@ -144,6 +149,7 @@ final class ConfigurationReloader: Sendable {
         try await parts.renew(configuration) {
             try await self.showCertificate(of: configuration, fronts.server)
         }
+        logger.problems.set([], for: Self.secretSource)
         try replace(fronts)
         fronts.server.limitConnections(by: configuration.frontConfiguration.limits)
         parts.persistent.settings.wake()
@@ -200,13 +206,14 @@ final class ConfigurationReloader: Sendable {
         do { try await server.renew(tls, allowsPlain: configuration.https.allowsHTTP) } catch {
             throw CommandFailure(.configuration, "tls: \(error)")
         }
-        tellEnd(of: tls)
+        logger.problems.set([], for: Self.certificateSource)
+        recordExpiry(of: tls)
         parts.clients.recheck()
     }
 
-    private func tellEnd(of tls: TLSSettings) {
+    private func recordExpiry(of tls: TLSSettings) {
         if let certificate = try? ServedCertificate(tls) {
-            parts.status.showsCertificate(until: certificate.expiry)
+            parts.status.certificates.setTLSExpiry(certificate.expiry)
         }
     }
 
@@ -226,9 +233,8 @@ final class ConfigurationReloader: Sendable {
             // Drops the responses that connections have cached for those credentials.
             if let fronts = self.fronts.withLock({ $0 }) { self.replaceResponders(of: fronts.server) }
             if !names.isEmpty {
-                self.logger.critical(
-                    "revoked the users and tokens whose credentials were removed, changed or are unreadable; new credentials apply only after a successful reload: run edgenode config check",
-                    metadata: ["names": "\(names.joined(separator: ", "))"])
+                self.logger.problems.record(
+                    Problem(.credentialsRevoked, ["names": abridged(names, to: 10)]))
             }
             return isReadable
         }
@@ -300,9 +306,9 @@ final class ConfigurationReloader: Sendable {
                 "reloaded changed files",
                 metadata: ["files": "\(files.joined(separator: ", "))"])
         } catch {
-            logger.critical(
-                "failed to reload changed files; their previous contents stay active, except for removed credentials",
-                metadata: ["files": "\(files.joined(separator: ", "))", "reason": "\(error)"])
+            let problem = Problem(
+                .changedFilesNotLoaded, subject: files.joined(separator: ", "), ["reason": "\(error)"])
+            logger.problems.set(problem, for: isSecret ? Self.secretSource : Self.certificateSource)
         }
     }
 

@@ -15,6 +15,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
+import Problems
 import SiteClients
 import Support
 import Warming
@@ -60,6 +61,23 @@ package final class Node: Sendable {
         reading: (@Sendable () throws -> NodeConfiguration)? = nil,
         change: KubernetesMembership.Change? = nil, settings: SettingsUpdater? = nil,
         progress: @escaping @Sendable (String) -> Void = { _ in }
+    ) async throws -> Node {
+        output.problems.setEnrollment(configuration.siteNode)
+        do {
+            return try await open(
+                configuration, output: output, file: file, reading: reading, change: change,
+                settings: settings, progress: progress)
+        } catch {
+            // The process may start another node, which must not inherit these problems.
+            output.problems.removeSources()
+            throw error
+        }
+    }
+
+    private static func open(
+        _ configuration: NodeConfiguration, output: LogOutput, file: String?,
+        reading: (@Sendable () throws -> NodeConfiguration)?, change: KubernetesMembership.Change?,
+        settings: SettingsUpdater?, progress: @escaping @Sendable (String) -> Void
     ) async throws -> Node {
         let logger = output.logger("node")
         var configuration = configuration
@@ -118,7 +136,6 @@ package final class Node: Sendable {
             await cluster?.stop()
             throw error
         }
-        if let trouble { parts.status.setStandalone(because: "\(trouble)") }
         do {
             try await parts.joinCluster()
             let reloader = ConfigurationReloader(parts, reading: reading, marks: marks)
@@ -149,7 +166,8 @@ package final class Node: Sendable {
     ) -> NodeConfiguration {
         var rollouts: SettingsLayer?
         do { rollouts = try records.settingsLayer() } catch {
-            output.logger("node").critical("the settings of a rollout are invalid and are ignored: \(error)")
+            // The site's service tries them again, and reports the problem.
+            output.logger("node").error("the settings of a rollout are invalid and are ignored: \(error)")
         }
         var next = settings.starting(configuration, rollouts: rollouts)
         _ = next.limits.fitOpenFiles()
@@ -170,8 +188,7 @@ package final class Node: Sendable {
                     version: Version.text), nil
             )
         } catch let trouble as ClusterStartupError {
-            output.logger("cluster").critical(
-                "running standalone, without the cluster: \(trouble)")
+            output.logger("cluster").problems.set(trouble.problem, for: .standalone)
             return (nil, trouble)
         }
     }
@@ -240,6 +257,7 @@ package final class Node: Sendable {
                 group.addTask { await parts.closeUnused() }
                 group.addTask { await parts.keepHistory() }
                 group.addTask { await parts.health.run() }
+                group.addTask { await parts.status.run() }
                 group.addTask { await reloader.follow() }
                 group.addTask { await parts.names.run() }
                 group.addTask { await parts.clients.run() }

@@ -23,6 +23,7 @@ import NodeHealth
 import NodeLogging
 import PeerExchange
 import Prefetch
+import Problems
 import ProxyFront
 import PullThrough
 import Replication
@@ -182,12 +183,7 @@ final class NodeComponents: Sendable {
         health = HostedHealthMonitor(
             persistent.hosting.content, configuration: serving.configuration, cluster: persistent.cluster,
             logger: persistent.output.logger("hosting"))
-        status = NodeStatusSource(
-            coordinator: persistent.coordinator, upstreams: serving.upstreams, cluster: persistent.cluster,
-            name: serving.configuration.node.shownName, hosted: persistent.hosting.content, health: health,
-            hostedSpace: persistent.hosting.space, fleet: fleet, metrics: persistent.metrics,
-            output: persistent.output
-        )
+        status = NodeStatusSource(serving, over: persistent, health: health, fleet: fleet)
         metrics = persistent.metrics
         (self.persistent, self.fleet, self.auditFile) = (persistent, fleet, auditFile)
         self.serving = Mutex(serving)
@@ -359,6 +355,7 @@ final class NodeComponents: Sendable {
         memberFront.withLock { $0 = nil }
         persistent.names.follow(next.configuration, over: next.transport)
         status.follows(next.upstreams)
+        persistent.output.problems.setEnrollment(next.configuration.siteNode)
         fleet.configure(next, persistent)
         succeeds.yield(next)
     }
@@ -428,7 +425,7 @@ final class NodeComponents: Sendable {
     func keepHistory() async {
         let (history, metrics) = (persistent.history, persistent.metrics)
         func recordSample() async {
-            guard let store = try? await status.storeStatus else { return }
+            guard let store = await status.store.status() else { return }
             try? await DataDirectory.threads.get().run {
                 history.add(TrafficSample(store, metrics), now: Int64(time(nil)))
             }

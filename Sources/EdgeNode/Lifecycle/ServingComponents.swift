@@ -139,7 +139,7 @@ struct ServingComponents: Sendable {
     /// The transport to upstreams and parents.
     let transport: TunnelTransport
     let modules: GoModuleResponder
-    let upstreams: NodeStatusSource.Upstreams
+    let upstreams: ActiveUpstreams
     let parser: PinPattern
     let enrollment: EnrollmentService
     let nodeTokens: NodeTokenService
@@ -204,7 +204,7 @@ struct ServingComponents: Sendable {
             modules: modules, pool: pool,
             failures: failures,
             cluster: persistent.cluster, coordinator: persistent.coordinator, git: clients.git)
-        upstreams = NodeStatusSource.Upstreams(
+        upstreams = ActiveUpstreams(
             pool: pool, ofModules: configuration.moduleUpstreams.upstreams + databases.flatMap(\.locations),
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
             parents: configuration.parents, git: clients.git,

@@ -26,6 +26,6 @@ struct UpstreamStateTests {
         ),
     ])
     func showsAgeOfStaleUpstreamState(upstream: UpstreamPool.Health?, words: String) {
-        #expect(NodeStatusSource.detail(of: upstream, now: Self.now) == words)
+        #expect(ActiveUpstreams.detail(of: upstream, now: Self.now) == words)
     }
 }

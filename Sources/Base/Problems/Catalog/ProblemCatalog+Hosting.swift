@@ -1,5 +1,5 @@
 extension ProblemCatalog {
-    static let hosting = Section(
+    package static let hosting = Section(
         title: "Hosted content",
         codes: [])
 }

@@ -1,10 +1,215 @@
 extension ProblemCatalog {
     static let node = Section(
         title: "The node and its store",
-        codes: [.unclassified, .unclassifiedAlarm])
+        codes: [
+            .nodeStopping, .storeUnreadable, .storeNotWritable, .cachedContentCorrupt, .replicaCorrupt,
+            .replicaCorruptPeersAway, .onlyReplicaCorrupt, .queuedPushCorrupt, .uploadCorrupt, .standalone,
+            .standaloneJoinFailed, .standaloneWrongKey, .nodeKeyShared, .peerKeyShared,
+            .clusterCertificateExpiring, .tlsCertificateExpiring, .tlsCertificateExpired,
+            .changedFilesNotLoaded, .credentialsRevoked, .unclassified, .unclassifiedAlarm,
+        ])
 }
 
 extension ProblemCode {
+    package static let nodeStopping = ProblemCode(
+        "node_stopping", .fatal,
+        summary: "the node is stopping",
+        text: "the node is stopping",
+        remedy: "wait until it has finished its responses",
+        isPublic: true)
+
+    package static let storeUnreadable = ProblemCode(
+        "store_unreadable", .fatal,
+        summary: "cannot read the store",
+        text: "cannot read the store: {reason}",
+        remedy: "look for disk errors in dmesg and in the node's log; a corrupt index is rebuilt automatically",
+        siteRemedy: """
+            a corrupt index is rebuilt automatically; to look for disk errors, run edgenode site logs {site:shell} \
+            at the head office
+            """)
+
+    package static let storeNotWritable = ProblemCode(
+        "store_not_writable", .error,
+        summary: "new content is passed through without caching",
+        text: "new content is passed through without caching: {reason}",
+        remedy: """
+            if the disk or the store is full, free disk space, remove pins or raise store.capacity; otherwise repair \
+            the disk
+            """,
+        siteRemedy: """
+            at the head office, run edgenode site doctor {site:shell} to check the disk; if it has room, run \
+            edgenode site config {site:shell} --set store.capacity=SIZE
+            """,
+        isPublic: true)
+
+    // MARK: corrupt content
+
+    package static let cachedContentCorrupt = ProblemCode(
+        "cached_content_corrupt", .event,
+        summary: "cached content was corrupt on disk and was discarded",
+        text: "content of {names} was corrupt on disk and was discarded ({subject}: {reason})",
+        remedy: "it is fetched again on demand; if this recurs, replace the disk")
+
+    package static let replicaCorrupt = ProblemCode(
+        "replica_corrupt", .event,
+        summary: "a replica of hosted content was corrupt on disk",
+        text: """
+            {subject} was corrupt on disk ({reason}): it belongs to the hosted content {names}, which is repaired \
+            from a peer or the bucket
+            """,
+        remedy: "if this recurs, replace the disk")
+
+    package static let replicaCorruptPeersAway = ProblemCode(
+        "replica_corrupt_peers_away", .event,
+        summary: "hosted content was corrupt on disk while no other replica was reachable",
+        text: """
+            {subject} was corrupt on disk ({reason}): it belongs to the hosted content {names}, which is repaired \
+            from a peer once one with a replica is reachable
+            """,
+        remedy: """
+            if there is none, push or publish it again, or restore it from a backup with `edgenode restore DIR`; \
+            if this recurs, replace the disk
+            """)
+
+    package static let onlyReplicaCorrupt = ProblemCode(
+        "only_replica_corrupt", .event,
+        summary: "the only replica of hosted content was corrupt on disk",
+        text: """
+            {subject} was corrupt on disk ({reason}): it belongs to the hosted content {names}, which has no other \
+            replica
+            """,
+        remedy: """
+            push or publish it again, or restore it from a backup with `edgenode restore DIR`; if this recurs, \
+            replace the disk
+            """)
+
+    package static let queuedPushCorrupt = ProblemCode(
+        "queued_push_corrupt", .event,
+        summary: "a queued push was corrupt on disk",
+        text: """
+            {subject} was corrupt on disk ({reason}): it belongs to the queued push of {names}, which is not \
+            replicated
+            """,
+        remedy: "push it again; if this recurs, replace the disk")
+
+    package static let uploadCorrupt = ProblemCode(
+        "upload_corrupt", .event,
+        summary: "a part of an unfinished push was corrupt on disk",
+        text: "{subject} was corrupt on disk ({reason}): it belongs to an unfinished push",
+        remedy: "repeat that push; if this recurs, replace the disk")
+
+    // MARK: the cluster
+
+    package static let standalone = ProblemCode(
+        "standalone", .critical,
+        summary: "a cluster member cannot use its files, and runs without its peers",
+        text: "the node is running standalone: {reason}",
+        remedy: """
+            restore the file from a backup (the secret is the same on every member) and restart the node; a node \
+            that was invited can also join again with a token from `edgenode cluster invite`
+            """,
+        siteRemedy: "make the node's data directory writable and restart the node, which then restores the file",
+        isPublic: true)
+
+    package static let standaloneJoinFailed = ProblemCode(
+        "standalone_join_failed", .critical,
+        summary: "the node could not join with its token file, and runs without peers",
+        text: "the node is running standalone: {reason}",
+        remedy: "it joins as soon as the file that cluster.join_token_file names has a usable token",
+        isPublic: true)
+
+    package static let standaloneWrongKey = ProblemCode(
+        "standalone_wrong_key", .critical,
+        summary: "the node's key is not the one that joined the site, so it runs without its peers",
+        text: "the node is running standalone: {reason}",
+        remedy: "run edgenode join again, with a new token from the head office",
+        siteRemedy: """
+            at the head office, run edgenode site replace {site:shell} --node {node:shell}, and then run the printed \
+            command on that node
+            """,
+        isPublic: true)
+
+    package static let nodeKeyShared = ProblemCode(
+        "node_key_shared", .error,
+        summary: "another machine uses this node's key",
+        text: "this node's key is also used by another machine, at {addresses}",
+        remedy: """
+            on the cloned machine, stop the node, remove node.key and cluster/ from the data directory, and add it \
+            to the cluster as a new node
+            """,
+        siteRemedy: """
+            at the head office, run edgenode site token {site:shell}, and then run the printed command on the cloned \
+            machine
+            """,
+        isPublic: true)
+
+    package static let peerKeyShared = ProblemCode(
+        "peer_key_shared", .error,
+        summary: "two machines use the key of a peer",
+        text: "the key {subject} is used by two machines, at {addresses}",
+        remedy: """
+            on the cloned machine, stop the node, remove node.key and cluster/ from the data directory, and add it \
+            to the cluster as a new node
+            """,
+        siteRemedy: """
+            at the head office, run edgenode site token {site:shell}, and then run the printed command on the cloned \
+            machine
+            """,
+        isPublic: true)
+
+    // MARK: certificates and files
+
+    package static let clusterCertificateExpiring = ProblemCode(
+        "cluster_certificate_expiring", .warning,
+        summary: "the node's cluster certificate expires within 30 days, or has expired",
+        text: "the validity of this node's cluster certificate ends on {day}",
+        remedy: """
+            create a token with `edgenode cluster invite`; then stop this node, run `edgenode cluster leave`, and \
+            join with the token
+            """,
+        isPublic: true)
+
+    package static let tlsCertificateExpiring = ProblemCode(
+        "tls_certificate_expiring", .warning,
+        summary: "the node's TLS certificate expires within 14 days",
+        text: "the TLS certificate expires soon, on {day}",
+        remedy: """
+            install a new one at tls.certificate_file; without that setting, the node renews it as soon as it reaches \
+            the issuer
+            """,
+        isPublic: true)
+
+    package static let tlsCertificateExpired = ProblemCode(
+        "tls_certificate_expired", .error,
+        summary: "the node's TLS certificate has expired",
+        text: "the TLS certificate expired on {day}, so clients reject it",
+        remedy: """
+            if the node's clock is correct, install a new one at tls.certificate_file; without that setting, the node \
+            renews it as soon as it reaches the issuer
+            """,
+        isPublic: true)
+
+    package static let changedFilesNotLoaded = ProblemCode(
+        "changed_files_not_loaded", .critical,
+        summary: "changed certificates or credentials could not be loaded",
+        text: """
+            failed to reload changed files ({subject}), so their previous contents stay active, except for removed \
+            credentials: {reason}
+            """,
+        remedy: "correct the file; the node loads it within seconds, or when you run edgenode reload")
+
+    package static let credentialsRevoked = ProblemCode(
+        "credentials_revoked", .event,
+        summary: "users or tokens were revoked although the configuration could not be reloaded",
+        text: "revoked the users and tokens whose credentials were removed, changed or are unreadable: {names}",
+        remedy: "new credentials apply only after a successful reload; run edgenode config check",
+        siteRemedy: """
+            new credentials apply only after a successful reload; at the head office, run edgenode site doctor \
+            {site:shell}
+            """)
+
+    // MARK: without a code of their own
+
     package static let unclassified = ProblemCode(
         "unclassified", .error,
         summary: "a node of an earlier release has a problem",

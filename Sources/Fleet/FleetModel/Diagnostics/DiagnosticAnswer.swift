@@ -33,7 +33,10 @@ package struct DiagnosticAnswer: Codable, Sendable, Equatable {
         var answer = self
         answer.failure = failure.map(map)
         answer.findings = findings?.map {
-            Finding(verdict: $0.verdict, subject: $0.subject, text: map($0.text), remedy: $0.remedy.map(map))
+            var finding = $0
+            finding.text = map(finding.text)
+            finding.remedy = finding.remedy.map(map)
+            return finding
         }
         answer.lines = lines?.map {
             var line = $0

@@ -1,3 +1,4 @@
+import Problems
 import Support
 
 /// The result of one `edgenode doctor` check.
@@ -16,6 +17,8 @@ package struct Finding: Codable, Equatable, Sendable {
     package var text: String
     /// The suggested fix, or nil if no action is needed.
     package var remedy: String?
+    /// The code of the problem that the finding reports, if the catalog has one.
+    package var code: String?
 
     package static func good(_ subject: String, _ text: String) -> Finding {
         Finding(verdict: .good, subject: subject, text: text)
@@ -29,6 +32,13 @@ package struct Finding: Codable, Equatable, Sendable {
         Finding(verdict: .bad, subject: subject, text: text, remedy: remedy)
     }
 
+    /// Marks a check's finding as its own account of a problem, which the doctor then does not repeat.
+    package func reporting(_ code: ProblemCode) -> Finding {
+        var finding = self
+        finding.code = code.name
+        return finding
+    }
+
     /// Formats findings as human-readable lines.
     package static func lines(_ findings: [Finding]) -> [String] {
         let width = findings.map(\.subject.count).max() ?? 0
@@ -39,5 +49,13 @@ package struct Finding: Codable, Equatable, Sendable {
             guard let remedy = finding.remedy else { return [line] }
             return [line, String(repeating: " ", count: 11 + width) + "-> \(remedy)"]
         }
+    }
+}
+
+extension Finding {
+    package init(_ subject: String, _ problem: Problem) {
+        self.init(
+            verdict: problem.severity == .warning ? .warning : .bad, subject: subject, text: problem.text,
+            remedy: problem.remedy, code: problem.code)
     }
 }

@@ -1,6 +1,7 @@
 import ChunkStore
 import HostedLog
 import OCI
+import Problems
 import RegistryCore
 import Replication
 import StatusReport
@@ -28,20 +29,21 @@ extension ReplicatedContent {
             }
     }
 
-    /// Returns what a corrupt blob belongs to and how it is repaired, or nil if it is only cached.
+    /// Returns the events that say what a corrupt blob belongs to and how it is repaired. There are none if it is only
+    /// cached.
     /// - Parameter names: the names that pointed to the blob.
-    package func consequence(ofCorrupt digest: Digest, names: [ReferenceName]) async -> String? {
-        var parts = [hostedConsequence(digest)].compactMap(\.self)
+    package func events(ofCorrupt digest: Digest, reason: String, names: [ReferenceName]) async -> [Problem] {
+        var events = [hostedEvent(digest, reason: reason)].compactMap(\.self)
         if let pushes = Self.list(await queuedPushes(needing: digest, names: names)) {
-            parts.append("it belongs to the queued push of \(pushes), which is not replicated; push it again")
+            events.append(Problem(.queuedPushCorrupt, subject: "\(digest)", ["names": pushes, "reason": reason]))
         }
-        if parts.isEmpty, hosted.read({ $0.uploads.contains(digest) }) {
-            return "it belongs to an unfinished push; repeat that push"
+        if events.isEmpty, hosted.read({ $0.uploads.contains(digest) }) {
+            return [Problem(.uploadCorrupt, subject: "\(digest)", ["reason": reason])]
         }
-        return parts.isEmpty ? nil : parts.joined(separator: "; ")
+        return events
     }
 
-    private func hostedConsequence(_ digest: Digest) -> String? {
+    private func hostedEvent(_ digest: Digest, reason: String) -> Problem? {
         let (groups, names) = hosted.read { state in
             let groups = state.uses.groups(of: digest)
             var (names, budget) = ([String](), Self.searchLimit)
@@ -60,15 +62,14 @@ extension ReplicatedContent {
             return (groups, names)
         }
         guard let list = Self.list(names) else { return nil }
-        let remedy =
-            switch groups.map({ peerReplica(of: digest, in: $0) }).max() {
-            case .reachable?: "which is repaired from a peer or the bucket"
-            case .possible?:
-                "which is repaired from a peer once one with a replica is reachable; if there is none, "
-                    + HostedStatus.lossRemedy
-            case .absent?, nil: "which has no other replica; \(HostedStatus.lossRemedy)"
-            }
-        return "it belongs to the hosted content \(list), \(remedy)"
+        let subject = "\(digest)"
+        switch groups.map({ peerReplica(of: digest, in: $0) }).max() {
+        case .reachable?: return Problem(.replicaCorrupt, subject: subject, ["names": list, "reason": reason])
+        case .possible?:
+            return Problem(.replicaCorruptPeersAway, subject: subject, ["names": list, "reason": reason])
+        case .absent?, nil:
+            return Problem(.onlyReplicaCorrupt, subject: subject, ["names": list, "reason": reason])
+        }
     }
 
     private func queuedPushes(needing digest: Digest, names: [ReferenceName]) async -> [String] {

@@ -10,6 +10,7 @@ import NodeConfig
 import NodeEnvironment
 import NodeLogging
 import PeerExchange
+import Problems
 import PullThrough
 import Routing
 import Support
@@ -117,8 +118,8 @@ package final class ClusterRuntime: Sendable {
         }
         guard files.isJoined || mode.list != nil else { return nil }
         if case .site(_, _, let nodeKey) = mode, nodeKey != "\(key.id)" {
-            throw ClusterStartupError(
-                "\(folder.key) is not the key that joined the site; run edgenode join again")
+            let reason = "\(folder.key) is not the key that joined the site"
+            throw ClusterStartupError(problem: Problem(.standaloneWrongKey, ["reason": reason]))
         }
         let (credentials, invitedBy) = try credentials(mode, files, key: key)
         let seeds = invitedBy + Self.seeds(configuration, own: key.id)
@@ -224,7 +225,7 @@ package final class ClusterRuntime: Sendable {
                     "cluster": "\(ClusterID(root: token.root))", "zone": "\(token.invitation.zone)",
                 ])
         } catch {
-            throw ClusterStartupError("failed to join: \(error)")
+            throw ClusterStartupError(problem: Problem(.standaloneJoinFailed, ["reason": "failed to join: \(error)"]))
         }
     }
 
@@ -402,9 +403,7 @@ package final class ClusterRuntime: Sendable {
             membership = try ClusterMembership.read(files.membership)
             keyring = try files.readKeyring(root: membership.root)
         } catch {
-            throw ClusterStartupError(
-                "\(error); restore the file from a backup (the secret is the same on every member), or join again "
-                    + "with a token from `edgenode cluster invite`")
+            throw ClusterStartupError("\(error)")
         }
         do {
             let credentials = try ClusterCredentials(
@@ -417,7 +416,11 @@ package final class ClusterRuntime: Sendable {
 }
 
 /// An error that keeps a member from taking part in its cluster. The node still serves its cached content.
-package struct ClusterStartupError: Error, CustomStringConvertible {
-    package let description: String
-    package init(_ description: String) { self.description = description }
+package struct ClusterStartupError: Error {
+    package let problem: Problem
+}
+
+extension ClusterStartupError {
+    /// - Parameter reason: why one of the node's own files is unusable.
+    init(_ reason: String) { problem = Problem(.standalone, ["reason": reason]) }
 }

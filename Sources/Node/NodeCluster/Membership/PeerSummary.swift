@@ -100,19 +100,6 @@ package struct ClusterSummary: Codable, Sendable {
     }
 }
 
-extension ClusterSummary {
-    /// One message for each key that two machines share.
-    package var sharedKeys: [String] {
-        let own = (ownKeyPlaces ?? []).map { "this node's key is also used by another machine, at \($0)" }
-        return own
-            + peers.compactMap { peer in
-                peer.keyPlaces.map {
-                    "the key \(peer.node) is used by two machines, at \(Set($0).sorted().joined(separator: " and "))"
-                }
-            }
-    }
-}
-
 extension ClusterRuntime: ClusterAdministration {
     var report: ClusterSummary {
         let peers = network.counters.peers

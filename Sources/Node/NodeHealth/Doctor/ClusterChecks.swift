@@ -8,6 +8,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import PeerExchange
+import Problems
 import Support
 import Upstream
 
@@ -51,7 +52,10 @@ package struct ClusterChecks {
         if case .site(_, _, let nodeKey) = mode {
             guard nodeKey == "\(key.id)" else {
                 return [
-                    .bad("cluster", "node.key is not the key that joined the site", "run edgenode join again")
+                    .bad(
+                        "cluster", "node.key is not the key that joined the site",
+                        "run edgenode join again, with a token from `edgenode site replace` at the head office"
+                    ).reporting(.standaloneWrongKey)
                 ]
             }
             source = "the site's profile"
@@ -86,14 +90,14 @@ package struct ClusterChecks {
             findings.append(.bad("certificate", "\(refusal)", mode.admissionRemedy))
         case .success(let admission):
             guard let end = admission.expires else { break }
-            let days = Int(end.timeIntervalSince(now) / 86_400)
-            let until = "valid until \(TrustError.day(end))"
-            findings.append(
-                days < 30
-                    ? .warning(
-                        "certificate", days < 0 ? "expired on \(TrustError.day(end))" : until,
-                        mode.admissionRemedy)
-                    : .good("certificate", until))
+            let day = TrustError.day(end)
+            if CertificateExpiry.problem(ofCluster: end, now: now) == nil {
+                findings.append(.good("certificate", "valid until \(day)"))
+            } else {
+                let text = end < now ? "expired on \(day)" : "valid until \(day)"
+                findings.append(
+                    .warning("certificate", text, mode.admissionRemedy).reporting(.clusterCertificateExpiring))
+            }
         }
         // `setup --add-node` needs the key on the nodes of a head office.
         let isHeadOffice = credentials.roles.isSuperset(of: [.rollout, .issuer])
@@ -113,6 +117,15 @@ package struct ClusterChecks {
             .bad(
                 "membership", "\($0.address): \($0.reason)",
                 "if this node should be a member: " + mode.admissionRemedy)
+        }
+    }
+
+    /// Reports the keys that cloned machines share, with the remedy for this kind of cluster.
+    package func sharedKeys(_ report: ClusterSummary) -> [Finding] {
+        report.sharedKeyProblems.map { problem in
+            var finding = Finding("key", problem)
+            finding.remedy = "on the cloned machine, \(mode.cloneRemedy)"
+            return finding
         }
     }
 
@@ -198,13 +211,13 @@ package struct ClusterChecks {
     }
 
     /// Interprets the results of the connectivity probes to and from peers.
-    package static func findings(_ connectivityProbes: [ConnectivityReport]) -> [Finding] {
+    package static func findings(_ connectivityProbes: [ConnectivityReport], isEnrolled: Bool = false) -> [Finding] {
         guard !connectivityProbes.isEmpty else {
             return [
                 .bad(
                     "members", "no peer has been discovered yet",
-                    "start the other nodes; if one is running, allow UDP and TCP in the firewall, and outside an enrolled "
-                        + "site add its address to cluster.seeds"
+                    "start the other nodes; if one is running, allow UDP and TCP in the firewall"
+                        + (isEnrolled ? "" : ", and add its address to cluster.seeds")
                 )
             ]
         }
@@ -218,15 +231,17 @@ package struct ClusterChecks {
                     "members", "no peer is reachable (\(connectivityProbes.count) tried)",
                     "check this machine's network and firewall first"))
         }
-        return findings + connectivityProbes.compactMap(remoteMember) + clocks(connectivityProbes)
+        findings += connectivityProbes.compactMap { remoteMember($0, isEnrolled: isEnrolled) }
+        return findings + clocks(connectivityProbes)
     }
 
-    private static func remoteMember(_ probe: ConnectivityReport) -> Finding? {
+    private static func remoteMember(_ probe: ConnectivityReport, isEnrolled: Bool) -> Finding? {
         guard let reason = probe.remoteBecause else { return nil }
+        let token = isEnrolled ? "edgenode site token SITE at the head office" : "edgenode cluster invite --zone SITE"
         return .warning(
             "zone",
             "\(probe.name ?? "a member") (\(probe.address)) is not on this LAN, and gets no copies: \(reason)",
-            "if it is at another site, join it again with a token from edgenode cluster invite --zone SITE; "
+            "if it is at another site, join it again with a token from \(token); "
                 + "otherwise connect it to this subnet, or use a named zone and a link of 200 Mbit/s and at most 5 ms"
         )
     }

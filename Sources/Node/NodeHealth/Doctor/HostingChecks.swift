@@ -7,16 +7,14 @@ import StatusReport
 package enum HostingChecks {
     private static let subject = "hosting"
 
-    /// Returns the findings about a running node.
+    /// Returns the findings about a running node, apart from its problems.
     package static func findings(_ status: HostedStatus?) -> [Finding] {
         guard let status else { return [] }
-        var findings: [Finding] = status.problems.map { .bad(subject, $0.text, $0.remedy) }
-        findings += status.cautions.map { .warning(subject, $0.text, $0.remedy) }
-        if !status.isKnown {
-            findings.append(.warning(subject, status.summary, "run this command again in a few seconds"))
+        guard status.isKnown else {
+            return [.warning(subject, status.summary, "run this command again in a few seconds")]
         }
-        return findings.isEmpty
-            ? [.good(subject, "all hosted content is stored with all its replicas")] : findings
+        let isHealthy = status.problems.isEmpty && status.cautions.isEmpty
+        return isHealthy ? [.good(subject, "all hosted content is stored with all its replicas")] : []
     }
 
     /// Returns the findings that need no running node.

@@ -9,6 +9,7 @@ import NIOPosix
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import Problems
 import Support
 
 /// The checks that need no running node: data directory, disk, key, clock and addresses.
@@ -69,10 +70,7 @@ package struct MachineChecks {
             findings.append(
                 .bad(
                     "disk", "\(room): less than store.reserved_free, so nothing new is cached",
-                    configuration.hostedTables.isEmpty
-                        ? "free disk space, or remove pins"
-                        : "free disk space, or delete old releases with a retention rule (docs/hosting.md#retention)"
-                ))
+                    fullDiskRemedy))
         } else if free < reserved * 2 || free * 20 < total {
             findings.append(
                 .warning(
@@ -85,6 +83,16 @@ package struct MachineChecks {
                 .bad("disk", "almost no free inodes are left", "remove small files from that disk"))
         }
         return findings
+    }
+
+    private var fullDiskRemedy: String {
+        if let site = configuration.enrollment?.profile.site.name {
+            return "free disk space, or give the store a share of the reserve: at the head office, run "
+                + "edgenode site config \(ShellText.argument(site)) --set store.guaranteed_size=SIZE"
+        }
+        return configuration.hostedTables.isEmpty
+            ? "free disk space, or remove pins"
+            : "free disk space, or delete old releases with a retention rule (docs/hosting.md#retention)"
     }
 
     /// Checks that git is installed if `[[go.git]]` needs it.
@@ -112,7 +120,7 @@ package struct MachineChecks {
             let damage = files.damage.map {
                 Finding.warning(
                     "key", "\($0), so the node uses its copy",
-                    "restart the node to repair it, and check the disk")
+                    "a running node repairs it within an hour; check the disk")
             }
             return (
                 key,
@@ -149,9 +157,11 @@ package struct MachineChecks {
     /// Checks the HTTP server's certificate and key. Returns no findings for plain HTTP.
     private func certificate(_ wall: Date, _ served: ServedCertificate?) -> [Finding] {
         guard let tls = configuration.servedTLS else { return [] }
+        let hasHeadOfficeCertificate = configuration.enrollment?.certificate != nil
+        let issuer = hasHeadOfficeCertificate ? "the head office" : "the member with the cluster role issuer"
         let remedy =
             configuration.tls == nil
-            ? "the node renews it while it runs and reaches the member with the cluster role issuer"
+            ? "the node renews it while it runs and reaches \(issuer)"
             : "install a new certificate at \(tls.certificateFile)"
                 + (served == nil ? " before the node starts" : ": the node reloads it within seconds")
         var findings: [Finding] = []
@@ -197,9 +207,11 @@ package struct MachineChecks {
     private static func expiry(of shown: ServedCertificate, _ wall: Date, _ remedy: String) -> Finding {
         let end = Date(timeIntervalSince1970: TimeInterval(shown.expiry))
         let day = TrustError.day(end)
-        if end <= wall { return .bad("TLS certificate", "expired on \(day): clients reject it", remedy) }
-        guard end.timeIntervalSince(wall) >= 14 * 86_400 else {
-            return .warning("TLS certificate", "expires soon, on \(day)", remedy)
+        if let problem = CertificateExpiry.problem(ofTLS: end, now: wall) {
+            var finding = Finding("TLS certificate", problem)
+            finding.text = end <= wall ? "expired on \(day): clients reject it" : "expires soon, on \(day)"
+            finding.remedy = remedy
+            return finding
         }
         return .good("TLS certificate", "valid until \(day)")
     }

@@ -15,13 +15,25 @@ struct ParentChecks {
     }
 
     private static let registry = "docker.io"
-    private static let remedy =
-        "cached content is still served; check upstream.parent on this node, and [access], [[policy]] and the upstreams on the parent"
-    private static let trustRemedy =
-        "run the `edgenode tls trust` command that `edgenode tls show` prints on the parent, or add its CA to upstream.ca_files; also check the clock"
 
     let configuration: NodeConfiguration
     let client: any UpstreamTransport
+
+    /// The enrollment of a site provides the address and the CA of its head office.
+    private var isParentHeadOffice: Bool {
+        configuration.mode.parents.contains { if case .enrollment = $0 { true } else { false } }
+    }
+
+    private var remedy: String {
+        let own = isParentHeadOffice ? "the site's link" : "upstream.parent on this node"
+        return "cached content is still served; check \(own), and [access], [[policy]] and the upstreams on the parent"
+    }
+
+    private var trustRemedy: String {
+        isParentHeadOffice
+            ? "check this node's clock; if a proxy inspects TLS, exempt the head office, or add the proxy's CA to upstream.ca_files"
+            : "run the `edgenode tls trust` command that `edgenode tls show` prints on the parent, or add its CA to upstream.ca_files; also check the clock"
+    }
 
     private var connectivityProbes: [ConnectivityProbe] {
         var connectivityProbes: [ConnectivityProbe] = []
@@ -46,11 +58,11 @@ struct ParentChecks {
         do throws(UpstreamFailure) { try await client.probe(parent) } catch {
             // Unlike an outage, this does not end by itself. The message includes the remedy.
             if HTTPSOnly.isCause(of: error) { return [.bad("parent", "\(error)")] }
-            if let remedy = ProxyRefusal.remedy(for: "\(error)", reaching: parent.base.origin) {
-                return [.warning("parent", "\(error)", remedy)]
+            if let proxyRemedy = ProxyRefusal.remedy(for: "\(error)", reaching: parent.base.origin) {
+                return [.warning("parent", "\(error)", proxyRemedy)]
             }
             let isUntrusted = "\(error)".contains(TLSFailure.untrusted)
-            return [.warning("parent", "\(error)", isUntrusted ? Self.trustRemedy : Self.remedy)]
+            return [.warning("parent", "\(error)", isUntrusted ? trustRemedy : remedy)]
         }
         let span = Int(((ContinuousClock.now - start) / .milliseconds(1)).rounded())
         var open: [String] = []
@@ -62,7 +74,7 @@ struct ParentChecks {
                         "parent", "cannot fetch \(trial.what) from \(parent.base): \(rejectionReason)",
                         rejectionReason.contains("upstream unavailable")
                             ? "the parent cannot reach its own upstream, which does not affect its hosted content; "
-                                + Self.remedy : Self.remedy
+                                + remedy : remedy
                     ))
             } else {
                 open.append(trial.what)

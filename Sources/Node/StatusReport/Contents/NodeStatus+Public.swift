@@ -1,3 +1,5 @@
+import Problems
+
 // The allow list of the status. The public view is built field by field, never copied and then cleaned, so a new field is
 // private until it is added here. Numbers and configured names are public; text that can name content is not.
 
@@ -9,16 +11,17 @@ extension NodeStatus {
 
     /// The status without any content names.
     package var publicView: NodeStatus {
+        let problems = activeProblems?.map { $0.hidingFacts(behind: Self.hiddenMessage) }
+        let fatal = problems?.first { $0.severity == .fatal }
         var view = NodeStatus(
             version: version, uptimeSeconds: uptimeSeconds,
-            // An error's text follows the colon.
-            notReadyBecause: notReadyBecause.map {
-                String(decoding: $0.utf8.prefix { $0 != UInt8(ascii: ":") }, as: UTF8.self)
-            },
+            notReadyBecause: notReadyBecause.map { _ in fatal?.text ?? Self.hiddenMessage },
             store: store.publicView, upstreams: upstreams.map(\.publicView),
             registries: registries.map(\.publicView), inFlight: inFlight.map(Self.publicView),
             alarms: alarms.map(Self.publicView))
         view.name = name
+        view.activeProblems = problems
+        view.alarmDetails = alarmDetails?.map { $0.hidingFacts(behind: Self.hiddenMessage) }
         // This concerns only the node's own files and its cluster, and `/readyz` already makes it public.
         view.aloneBecause = aloneBecause
         view.modules = modules.map {

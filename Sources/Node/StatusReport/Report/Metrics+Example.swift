@@ -1,5 +1,6 @@
 import FleetModel
 import Gossip
+import Problems
 import Support
 import Upstream
 
@@ -13,6 +14,10 @@ extension Metrics {
         var status = NodeStatus(version: "*", uptimeSeconds: 0)
         status.certificates = [.init(name: "*", expires: 0)]
         metrics.metadata.update(status)
+        metrics.problems.update(
+            Problem.Severity.allCases.filter { $0 != .event }.map {
+                Problem(code: "*", severity: $0, subject: "", facts: [:])
+            })
 
         _ = metrics.upstreams["*"]
         metrics.registries["*"].noteRateLimit(limit: 0, remaining: 0)

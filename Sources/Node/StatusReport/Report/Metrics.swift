@@ -15,6 +15,7 @@ public final class Metrics: MetricGroup {
         "edgenode_cluster_alone",
         "1 if the node is a cluster member but runs standalone; edgenode status shows why.")
 
+    package let problems = ProblemMetricsFamily()
     public let metadata = NodeInfoMetricsFamily()
 
     public let front = HTTPServerMetrics()

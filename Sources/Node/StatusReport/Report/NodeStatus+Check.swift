@@ -7,10 +7,13 @@ extension NodeStatus {
         package var name: String
         /// Never names content.
         package var summary: String
+        /// Repeats the problems of the source `.check(name)`.
         package var problem: String?
 
-        package init(name: String, summary: String, problem: String?) {
-            (self.name, self.summary, self.problem) = (name, summary, problem)
+        package init(name: String, summary: String, problem: String? = nil) {
+            self.name = name
+            self.summary = summary
+            self.problem = problem
         }
     }
 }

@@ -17,13 +17,6 @@ extension NodeStatus {
             self.rollouts = rollouts
             self.problems = problems
         }
-
-        var allProblems: [String] {
-            problems
-                + rollouts.filter { $0.value.state == .failed }.sorted { $0.key < $1.key }.map {
-                    "rollout \($0.key) failed: \($0.value.detail ?? "see the log")"
-                }
-        }
     }
 
     /// The images that `[keep]` protects.
@@ -41,8 +34,6 @@ extension NodeStatus {
             (self.inUse, self.stored, self.imported) = (inUse, stored, imported)
             (self.problem, self.problems) = (problems.first, problems)
         }
-
-        var allProblems: [String] { (problems ?? problem.map { [$0] } ?? []).map { "keep: \($0)" } }
 
         package var summary: String {
             let count = imported ?? 0

@@ -43,8 +43,7 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     public var certificates: [Certificate]?
     /// The clients that have used plain HTTP since the node began to offer HTTPS, latest first; nil if there are none.
     package var httpClients: [HTTPClient]?
-    /// Problems that need an operator's attention, such as a mismatch, a nearly full disk or an expiring
-    /// certificate.
+    /// The unacknowledged events and starts of critical problems, oldest first. Each line starts with its time.
     public var alarms: [String]
     /// All present problems, the most severe first. Nil from release 0.5.0 and earlier, as is `alarmDetails`.
     package var activeProblems: [Problem]?
@@ -116,6 +115,16 @@ public struct NodeStatus: Sendable, Codable, Equatable {
         public var detail: String
         /// True for a parent node, and otherwise nil.
         public var isParent: Bool?
+
+        package var isGitServer: Bool { name == Self.name(ofGitServer: url) }
+
+        private static func name(ofGitServer server: String) -> String { "git \(server)" }
+
+        /// - Parameter failure: why the last request to the server has failed.
+        package init(gitServer server: String, failure: String?) {
+            self.init(
+                name: Self.name(ofGitServer: server), url: server, isHealthy: failure == nil, detail: failure ?? "")
+        }
 
         /// The URL as it was configured: `cluster` for a parent in the node's own cluster.
         package var configuredURL: String { url.hasPrefix("\(UpstreamOrigin.cluster)/") ? "cluster" : url }
@@ -254,15 +263,6 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     }
 
     public typealias InFlight = TransferStatus
-
-    /// The problems that do not stop the node from serving, each with its remedy.
-    public var problems: [String] {
-        [
-            store.notKeptBecause.map { "new content is passed through without caching: \($0)" },
-            aloneBecause.map { "the node is running standalone: \($0); fix the cause and restart it" },
-        ].compactMap(\.self)
-            + [keep?.allProblems, site?.allProblems, checks?.compactMap(\.problem)].flatMap { $0 ?? [] }
-    }
 
     /// The content bytes sent to peers, or nil if none were.
     package var bytesSentToPeers: Int64? {

@@ -64,27 +64,6 @@ struct StatusPage {
             """)
     }
 
-    /// The node's own state: a one-sentence summary, and a line for each problem.
-    private var state: (isWell: Bool, headline: String, problems: [String]) {
-        let node = report.node
-        if let reason = node.notReadyBecause { return (false, "Not ready: \(reason)", []) }
-        let (asked, unreachable) = (node.upstreams.filter(\.isAsked), node.upstreams.filter { !$0.isHealthy })
-        let problems = node.problems + (node.hosted?.problems.map(\.description) ?? [])
-        let names = unreachable.map(\.configuredName).joined(separator: ", ")
-        let words: String
-        if !unreachable.isEmpty, unreachable.count == asked.count {
-            words = "All upstreams are down; serving cached content. Unreachable: \(names)"
-        } else if !unreachable.isEmpty {
-            // The state of the other upstreams is unknown, since they may not have been contacted recently.
-            words = "Cannot reach \(names); serving cached content"
-        } else if !problems.isEmpty {
-            words = "Serving, with problems"
-        } else {
-            words = asked.isEmpty ? "Ready" : "Ready; upstreams are reachable"
-        }
-        return (unreachable.isEmpty && problems.isEmpty, words + ".", problems)
-    }
-
     private var checks: String {
         (report.node.checks ?? []).map { "<p>\(Markup.escaped("\($0.name): \($0.summary)"))</p>" }.joined()
     }
@@ -100,26 +79,6 @@ struct StatusPage {
             ])
         return "<p>\(Markup.escaped(summary.prefix(1).uppercased() + summary.dropFirst())).</p>"
             + table.html
-    }
-
-    private var alarms: String {
-        guard let last = report.node.alarms.last else { return "" }
-        // Each alarm starts with its timestamp.
-        let lines = report.node.alarms.reversed().map { alarm in
-            let time = alarm.prefix { $0 != " " }
-            guard time.first?.isNumber == true, time.contains("T") else {
-                return "<p class=\"bad\">\(Markup.escaped(alarm))</p>"
-            }
-            let minute = time.prefix(16).replacing("T", with: " ")
-            return "<p class=\"bad\"><span class=\"soft\">\(Markup.escaped(String(minute))) UTC</span><br>"
-                + "\(Markup.escaped(String(alarm.dropFirst(time.count + 1))))</p>"
-        }
-        let until = last.prefix { $0 != " " }
-        return """
-            <section><h2>Alarms</h2>\(lines.joined(separator: "\n"))
-            <form method="post" action="\(AlarmAcknowledgementResponder.path)?until=\(Markup.escaped(String(until)))"><button>Mark as seen</button>
-            <span class="soft">Requires the operator role. Or run: edgenode alarms --seen</span></form></section>
-            """
     }
 
     // MARK: statistics
@@ -204,9 +163,4 @@ struct StatusPage {
         default: return "Not filling up."
         }
     }
-}
-
-extension NodeStatus.Upstream {
-    /// Whether the upstream's current state is known.
-    fileprivate var isAsked: Bool { !isHealthy || detail.isEmpty }
 }

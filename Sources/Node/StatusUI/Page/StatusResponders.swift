@@ -94,7 +94,8 @@ struct ReadinessResponder: Responder {
             let status = await source.readiness().publicView
             guard let reason = status.notReadyBecause else {
                 // A load balancer needs only the status code; the problems are listed for operators.
-                return .text(.ok, (["ready"] + status.problems).joined(separator: "\n"), headers: headers)
+                let problems = status.listedProblems.filter(\.isError).map(\.description)
+                return .text(.ok, (["ready"] + problems).joined(separator: "\n"), headers: headers)
             }
             return .text(.serviceUnavailable, "not ready: \(reason)", headers: headers)
         }
@@ -153,6 +154,7 @@ extension Metrics {
         diskBytes.set(Int(clamping: status.store.diskBytes ?? 0))
         diskFree.set(Int(clamping: status.store.diskFreeBytes ?? 0))
         metadata.update(status)
+        problems.update(status.activeProblems ?? [])
         imageRepositories.set(status.registries.reduce(0) { $0 + $1.cached.repositories })
         imageTags.set(status.registries.reduce(0) { $0 + $1.cached.tags })
         imageBytes.set(Int(clamping: status.registries.reduce(0) { $0 + $1.cached.bytes }))

@@ -1,0 +1,93 @@
+import GoGit
+import NodeCluster
+import OCIClient
+import StatusReport
+import StatusUI
+import Support
+import Upstream
+
+/// The upstreams of the active configuration, which are contacted on cache misses, and their states.
+struct ActiveUpstreams: Sendable {
+    let pool: UpstreamPool
+    /// The module proxies and checksum databases.
+    let ofModules: [Upstream]
+    let registries: RegistryClient
+    let ofRegistries: [Upstream]
+    let parents: [Upstream]
+    let git: GitModules?
+    /// Returns the pushes that are queued for upstream registries.
+    let pushes: @Sendable () -> [String: NodeStatus.Registry.Pushes]
+    let checks: @Sendable () -> [NodeStatus.Check]
+
+    /// Returns the states of all parents and module upstreams, and of the registries and Git servers that have been
+    /// contacted.
+    /// - Parameter parentOutages: by a parent's name, why the last report to it failed, or nil if it succeeded.
+    func states(parentOutages: [String: String?], cluster: ClusterRuntime?) -> [NodeStatus.Upstream] {
+        let health = pool.health
+        let contacted = ofRegistries.filter { upstream in health.contains { $0.upstream == upstream.name } }
+        var listed: Set<String> = []
+        let upstreams = (ofModules + contacted + parents).filter { listed.insert($0.name).inserted }
+        let states = upstreams.map { upstream in
+            let known = health.first { $0.upstream == upstream.name }
+            var state = NodeStatus.Upstream(
+                name: upstream.name, url: "\(upstream.base)",
+                isHealthy: known.map { $0.state == .up } ?? true,
+                detail: Self.detail(of: known, now: .now), isParent: upstream.isParent ? true : nil)
+            guard upstream.isParent, state.isHealthy else { return state }
+            // A parent's state is known without any client request.
+            let isInCluster = upstream.base.origin == .cluster
+            if let outage = isInCluster ? .some(Self.outage(of: cluster)) : parentOutages[upstream.name] {
+                state.isHealthy = outage == nil
+                state.detail = outage ?? ""
+            }
+            return state
+        }
+        let gitServers = (git?.servers ?? [:]).sorted { $0.key < $1.key }
+        return states + gitServers.map { NodeStatus.Upstream(gitServer: $0.key, failure: $0.value) }
+    }
+
+    /// Returns nil if a parent in the cluster is reachable.
+    private static func outage(of cluster: ClusterRuntime?) -> String? {
+        let members = cluster?.gossip.members ?? []
+        let isUp = members.contains { $0.isParent && [.alive, .suspect].contains($0.state) }
+        return isUp ? nil : "no cluster member with cluster.parent set is reachable"
+    }
+
+    /// Returns the detail shown next to an upstream's state. Past errors are omitted. An old last response is
+    /// mentioned, because the upstream may have gone down since.
+    static func detail(of upstream: UpstreamPool.Health?, now: ContinuousClock.Instant) -> String {
+        guard let upstream else { return "not asked yet" }
+        guard upstream.state == .up else { return upstream.lastFailure ?? "" }
+        guard let age = upstream.lastAnswer.map({ now - $0 }) else { return "no response yet" }
+        return age >= .seconds(300) ? "last response \(Table.roughAge(seconds: age.components.seconds))" : ""
+    }
+
+    /// Returns the states of the registries that have cached content, have reported a rate limit, or are not being
+    /// contacted for a reason specific to them.
+    func registryStates(
+        cached: [String: CachedImageTotals], hosting: [String: NodeStatus.Registry.HostingStatus]
+    ) -> [NodeStatus.Registry] {
+        var cached = cached
+        let pushes = pushes()
+        var states: [NodeStatus.Registry] = registries.status.compactMap { known in
+            var state = NodeStatus.Registry(
+                name: known.registry.text, isAsked: known.isAsked, rateLimit: known.limit,
+                rateLimitRemaining: known.remaining, resumesInSeconds: known.resumesIn,
+                cached: cached.removeValue(forKey: known.registry.text) ?? CachedImageTotals())
+            state.pushes = pushes[state.name]
+            let isPaused = !known.isAsked && !known.isParentUnreachable
+            let hasContent = state.cached != CachedImageTotals() || state.pushes != nil
+            return isPaused || known.remaining != nil || hasContent ? state : nil
+        }
+        for (name, metadata) in hosting {
+            var state = NodeStatus.Registry(
+                name: name, isAsked: false,
+                cached: cached.removeValue(forKey: name) ?? CachedImageTotals())
+            state.hosting = metadata
+            states.append(state)
+        }
+        // Content can still be cached after its registry was removed from the configuration.
+        states += cached.map { NodeStatus.Registry(name: $0.key, isAsked: false, cached: $0.value) }
+        return states.sorted { $0.name < $1.name }
+    }
+}
