@@ -201,6 +201,7 @@ let hosted: [Target] = [
             "Support", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "GoModule", "Access",
             "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient", "RegistryCore", "DeltaTransfer",
             "HostedLog", "Retention", "Replication", "BucketStore", "DequeModule", "Logging", "NIOCore",
+            "Problems",
         ]),
     library(
         "Bundles",
@@ -343,7 +344,7 @@ let node: [Target] = [
             "FleetModel", "Workloads", "FeatureSettings", "Support", "Bandwidth", "HTTPFront", "Upstream",
             "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "OCI", "Access", "Routing", "StatusReport",
             "BucketStore", "ProxyFront", "NodeConfig", "NodeEnvironment", "NodeLogging", "Logging", "NIOCore",
-            "NIOPosix", "ZoneCopies", "FetchPlanning",
+            "NIOPosix", "ZoneCopies", "FetchPlanning", "Problems",
         ], compact),
     library(
         "NodeHealth",
@@ -351,7 +352,7 @@ let node: [Target] = [
             "FleetSiteJoin", "FleetModel", "Support", "Certificates", "HTTPFront", "Upstream",
             "ObjectStorage", "Gossip", "PeerExchange", "OCI", "GoModule", "Routing", "StatusReport",
             "OCIClient", "HostedLog", "BucketStore", "Replication", "NodeConfig", "NodeEnvironment",
-            "NodeCluster", "Logging", "NIOCore", "NIOPosix",
+            "NodeCluster", "Logging", "NIOCore", "NIOPosix", "Problems",
         ], compact),
     library(
         "ClientConfig",
@@ -590,7 +591,7 @@ let testSuites: [Target] = [
         "StatusUITests",
         [
             "HTTPFront", "OCI", "Access", "FleetModel", "StatusReport", "GoGit", "OCIClient", "StatusUI",
-            "ProxyTestSupport", "ServerTesting",
+            "ProxyTestSupport", "ServerTesting", "Problems",
         ]),
     tests("BundlesTests", ["Support", "ChunkStore", "Bundles", "NodeTestSupport"]),
     tests(
@@ -616,7 +617,7 @@ let testSuites: [Target] = [
             "OCI", "Prefetch", "Warming", "GoModule", "Access", "Routing", "StatusReport", "HostedLog",
             "Retention", "Replication", "Hosting", "StatusUI", "Selectors", "Bundles", "NodeConfig",
             "EdgeNode", "NodeTestSupport", "ServerTesting", "ArgumentParser", "Workloads", "Logging",
-            "NIOCore",
+            "NIOCore", "Problems", "ProblemTestSupport",
         ]),
     tests("HeadOfficeSetupTests", ["HeadOfficeSetup"]),
     tests("ClientTests", ["Support", "NodeTestSupport", "ServerTesting", "EdgeNode"]),

@@ -87,7 +87,7 @@ class SingleNode(Pulls):
         verified = site.command("verify", check=False)
         self.assertEqual(verified.returncode, 1)
         self.assertEqual(re.findall(r"(?m)^missing: (.*)", verified.stderr), ["site/app:v1", "site/app:v2"])
-        alarms = [await_alarm(site, text) for text in ("is corrupt on disk", "hosted content is missing")]
+        alarms = [await_alarm(site, text) for text in ("was corrupt on disk", "hosted content is missing")]
         for text in [*alarms, verified.stderr, site.command("status").stdout]:
             self.assertRegex(text, "site/app:v1, site/app:v2.* push .*edgenode restore DIR")
             self.assertNotRegex(text, "fetched again|sound")
@@ -162,7 +162,7 @@ class SingleNode(Pulls):
         self.expect(site.push("far.test/app", "v1", image), 201)
         flip_bit(site, image)
         found, quarantined = (site.command("verify", check=False).stderr for _ in range(2))
-        for text in (found, quarantined, await_alarm(site, "is corrupt on disk")):
+        for text in (found, quarantined, await_alarm(site, "was corrupt on disk")):
             self.assertRegex(text, "queued push of far.test/app:v1.* push it again")
             self.assertNotIn("fetched again", text)
         self.expect(site.push("far.test/app", "v1", image), 201)
@@ -240,7 +240,7 @@ class Cluster(Pulls, ClusterScenario):
         self.expect(first.push("site/app", "v1", image), 201)
         await_totals(first, 0, 0, 0)
         flip_bit(first, image)
-        for text in (first.command("verify", check=False).stderr, await_alarm(first, "is corrupt on disk")):
+        for text in (first.command("verify", check=False).stderr, await_alarm(first, "was corrupt on disk")):
             self.assertIn("site/app:v1, which is repaired from a peer", text)
             self.assertNotRegex(text, "fetched again|missing|restore")
         await_totals(first, 0, 0, 0)

@@ -1,6 +1,7 @@
 import FleetModel
 import Foundation
 import HTTPFront
+import Problems
 import Testing
 
 @testable import OCIClient
@@ -12,7 +13,8 @@ import Testing
 struct PublicStatusTests {
     /// The only fields whose text anonymous callers may read. None of them may ever name an image or a module.
     private static let publicText: Set<String> = [
-        "name", "version", "notReadyBecause", "aloneBecause", "store.notKeptBecause", "upstreams.name",
+        "name", "version", "activeProblems.code", "alarmDetails.code", "aloneBecause", "store.notKeptBecause",
+        "upstreams.name",
         "upstreams.url", "registries.name", "peers.node", "peers.zone", "peers.state", "peers.address",
         "peers.software", "peers.name", "warming.name", "certificates.name", "site.name", "checks.name",
         "checks.summary", "site.rollouts.key.wholeLayers.reason", "survival.atRisk.reason",
@@ -47,15 +49,20 @@ struct PublicStatusTests {
             let json = try NodeStatusReport(node: status, metrics: Metrics()).json()
             return String(decoding: json, as: UTF8.self).replacing(/(?m)"[^"\n]*"(,?)$/) { "text\($0.1)" }
         }
-        let status = try NodeStatus(from: FillingDecoder(flags: true))
+        var status = try NodeStatus(from: FillingDecoder(flags: true))
+        // Facts are the only values that the public view omits instead of replacing them.
+        status.activeProblems = [Problem(code: "a", severity: .error, subject: "b", facts: [:], since: 7)]
+        status.alarmDetails = status.activeProblems
         #expect(try shape(status.publicView) == shape(status))
     }
 
     @Test func showsReadinessAndAlarmsWithoutErrorText() async {
         var status = NodeStatus(
-            version: "1", uptimeSeconds: 1, notReadyBecause: "the store cannot be read: secret")
+            version: "1", uptimeSeconds: 1, notReadyBecause: "cannot read the store: secret")
+        status.activeProblems = [Problem(.storeUnreadable, ["reason": "secret"])]
+        status.alarmDetails = [Problem(.unclassifiedAlarm, ["reason": "secret"])]
         status.alarms = ["2030-01-31T12:00:00.000Z secret"]
-        #expect(await get("/readyz", status) == "not ready: the store cannot be read\n")
+        #expect(await get("/readyz", status) == "not ready: cannot read the store\n")
         let json = await get("/api/v1/status", status)
         #expect(json.contains("\"2030-01-31T12:00:00.000Z alarm: ") && !json.contains("secret"))
     }
@@ -77,6 +84,7 @@ private struct FillingDecoder: Decoder, SingleValueDecodingContainer {
 
     func value<Value: Decodable>(_ type: Value.Type) throws -> Value {
         if let state = RolloutProgress.State.failed as? Value { return state }
+        if let severity = Problem.Severity.fatal as? Value { return severity }
         if let state = RunStatus.State.failed as? Value { return state }
         if let text = "~\(codingPath.map(\.stringValue).joined(separator: "."))~" as? Value { return text }
         if type == Bool.self, let flag = flags as? Value { return flag }

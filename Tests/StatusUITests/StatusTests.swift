@@ -1,5 +1,6 @@
 import Foundation
 import HTTPFront
+import Problems
 import StatusReport
 import StatusUI
 import Testing
@@ -23,7 +24,7 @@ struct StatusTests {
             .init(name: "spare", url: "https://spare.example.org", isHealthy: false, detail: "refused <b>"),
         ],
         inFlight: [.init(name: "go/x@v1.zip", receivedBytes: 10, totalBytes: nil, readers: 3)],
-        alarms: ["disk & more"])
+        alarms: ["2030-01-31T12:00:00.000Z disk & more"])
 
     func answer(
         _ path: String, _ status: NodeStatus = healthy, metrics: Metrics = Metrics(),
@@ -54,10 +55,11 @@ struct StatusTests {
     @Test func readinessIgnoresUpstreamsAndExplainsFailure() async throws {
         #expect(try await answer("/readyz").response.status == .ok)
         var status = Self.healthy
-        status.notReadyBecause = "the store is opening"
+        status.notReadyBecause = "the node is stopping"
+        status.activeProblems = [Problem(.nodeStopping)]
         let (response, text) = try await answer("/readyz", status)
         #expect(response.status == .serviceUnavailable)
-        #expect(text.contains("the store is opening"))
+        #expect(text.contains("the node is stopping"))
     }
 
     @Test func showsNodeAndPeerNames() async throws {
@@ -94,10 +96,17 @@ struct StatusTests {
     @Test func staysReadyAndReportsUnwritableDisk() async throws {
         var status = Self.healthy
         status.store.notKeptBecause = "the disk is <read-only>"
+        status.activeProblems = [
+            Problem(.storeNotWritable, ["reason": "the disk is <read-only>"]),
+            Problem(.tlsCertificateExpiring, ["day": "2030-01-01"]),
+        ]
         let (response, text) = try await answer("/readyz", status)
         #expect(response.status == .ok)
         #expect(text.split(separator: "\n").map(String.init).first == "ready")
         #expect(text.contains("without caching: the disk is <read-only>"))
+        #expect(!text.contains("certificate"))
+        let series = "\nedgenode_problem{code=\"store_not_writable\",severity=\"error\"} 1\n"
+        #expect(try await answer("/metrics", status).text.contains(series))
         #expect(try await answer("/metrics", status).text.contains("\nedgenode_store_writable 0\n"))
         #expect(try await answer("/metrics").text.contains("\nedgenode_store_writable 1\n"))
         #expect(try await answer("/", status).text.contains("the disk is &lt;read-only&gt;"))

@@ -102,7 +102,8 @@ package struct LocalAdministration: StoreAdministration {
         for damage in report.damaged {
             let quarantined = store.quarantinedNames(of: damage.digest)
             let events = await content.events(
-                ofCorrupt: damage.digest, reason: damage.what, names: queued[damage.digest] ?? quarantined ?? [])
+                ofCorrupt: damage.digest, reason: damage.what,
+                names: queued[damage.digest] ?? quarantined ?? [])
             if !events.isEmpty || quarantined != nil { originals += 1 }
             let explanation = events.map(\.description).joined(separator: ". ")
             summary.damaged.append(events.isEmpty ? "\(damage.digest): \(damage.what)" : explanation)

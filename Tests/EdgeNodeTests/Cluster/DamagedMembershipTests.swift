@@ -26,7 +26,7 @@ import Testing
             #expect((said.output + said.errors).contains("alone: \(file.path)"), "\(words): \(said)")
         }
         process.signal(SIGTERM)
-        #expect(try await process.wait().errors.contains("running standalone, without the cluster"))
+        #expect(try await process.wait().errors.contains("running standalone: \(file.path)"))
         #expect(try Data(contentsOf: file) == damaged)
 
         let joined = try await node.run("join", "-", input: token)

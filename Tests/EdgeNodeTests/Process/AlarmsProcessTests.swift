@@ -44,7 +44,7 @@ struct AlarmsProcessTests {
         try await damageImage(seed: 1, node)
         #expect(try await node.run("verify").status == 1)
         let listed = try await node.run("alarms")
-        #expect(listed.output.contains("site.test/a is corrupt"), "\(listed)")
+        #expect(listed.output.contains("site.test/a was corrupt"), "\(listed)")
         let anonymous = try await NodeProcess.get(url + "/api/v1/status").body
         #expect(anonymous.contains("Z alarm: ") && !anonymous.contains("site.test/a"), "\(anonymous)")
         #expect(try await node.run("alarms", "--seen").output == listed.output)
@@ -53,7 +53,7 @@ struct AlarmsProcessTests {
         try await damageImage(seed: 2, node)
         #expect(try await node.run("verify").status == 1)
         let next = try await node.run("alarms").output
-        #expect(next.contains("is corrupt") && next != listed.output)
+        #expect(next.contains("was corrupt") && next != listed.output)
         let time = next.split(separator: "\n").last?.prefix { $0 != " " } ?? ""
         func clear(_ arguments: String...) async throws -> String {
             try await TestProcess.run(

@@ -22,7 +22,8 @@ extension ProblemCode {
         "store_unreadable", .fatal,
         summary: "cannot read the store",
         text: "cannot read the store: {reason}",
-        remedy: "look for disk errors in dmesg and in the node's log; a corrupt index is rebuilt automatically",
+        remedy:
+            "look for disk errors in dmesg and in the node's log; a corrupt index is rebuilt automatically",
         siteRemedy: """
             a corrupt index is rebuilt automatically; to look for disk errors, run edgenode site logs {site:shell} \
             at the head office
@@ -108,7 +109,8 @@ extension ProblemCode {
             restore the file from a backup (the secret is the same on every member) and restart the node; a node \
             that was invited can also join again with a token from `edgenode cluster invite`
             """,
-        siteRemedy: "make the node's data directory writable and restart the node, which then restores the file",
+        siteRemedy:
+            "make the node's data directory writable and restart the node, which then restores the file",
         isPublic: true)
 
     package static let standaloneJoinFailed = ProblemCode(
@@ -201,7 +203,8 @@ extension ProblemCode {
     package static let credentialsRevoked = ProblemCode(
         "credentials_revoked", .event,
         summary: "users or tokens were revoked although the configuration could not be reloaded",
-        text: "revoked the users and tokens whose credentials were removed, changed or are unreadable: {names}",
+        text:
+            "revoked the users and tokens whose credentials were removed, changed or are unreadable: {names}",
         remedy: "new credentials apply only after a successful reload; run edgenode config check",
         siteRemedy: """
             new credentials apply only after a successful reload; at the head office, run edgenode site doctor \

@@ -35,7 +35,8 @@ extension ReplicatedContent {
     package func events(ofCorrupt digest: Digest, reason: String, names: [ReferenceName]) async -> [Problem] {
         var events = [hostedEvent(digest, reason: reason)].compactMap(\.self)
         if let pushes = Self.list(await queuedPushes(needing: digest, names: names)) {
-            events.append(Problem(.queuedPushCorrupt, subject: "\(digest)", ["names": pushes, "reason": reason]))
+            events.append(
+                Problem(.queuedPushCorrupt, subject: "\(digest)", ["names": pushes, "reason": reason]))
         }
         if events.isEmpty, hosted.read({ $0.uploads.contains(digest) }) {
             return [Problem(.uploadCorrupt, subject: "\(digest)", ["reason": reason])]
@@ -64,7 +65,8 @@ extension ReplicatedContent {
         guard let list = Self.list(names) else { return nil }
         let subject = "\(digest)"
         switch groups.map({ peerReplica(of: digest, in: $0) }).max() {
-        case .reachable?: return Problem(.replicaCorrupt, subject: subject, ["names": list, "reason": reason])
+        case .reachable?:
+            return Problem(.replicaCorrupt, subject: subject, ["names": list, "reason": reason])
         case .possible?:
             return Problem(.replicaCorruptPeersAway, subject: subject, ["names": list, "reason": reason])
         case .absent?, nil:

@@ -225,7 +225,8 @@ package final class ClusterRuntime: Sendable {
                     "cluster": "\(ClusterID(root: token.root))", "zone": "\(token.invitation.zone)",
                 ])
         } catch {
-            throw ClusterStartupError(problem: Problem(.standaloneJoinFailed, ["reason": "failed to join: \(error)"]))
+            throw ClusterStartupError(
+                problem: Problem(.standaloneJoinFailed, ["reason": "failed to join: \(error)"]))
         }
     }
 

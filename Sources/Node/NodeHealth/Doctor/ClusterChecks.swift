@@ -96,7 +96,8 @@ package struct ClusterChecks {
             } else {
                 let text = end < now ? "expired on \(day)" : "valid until \(day)"
                 findings.append(
-                    .warning("certificate", text, mode.admissionRemedy).reporting(.clusterCertificateExpiring))
+                    .warning("certificate", text, mode.admissionRemedy).reporting(.clusterCertificateExpiring)
+                )
             }
         }
         // `setup --add-node` needs the key on the nodes of a head office.
@@ -211,7 +212,9 @@ package struct ClusterChecks {
     }
 
     /// Interprets the results of the connectivity probes to and from peers.
-    package static func findings(_ connectivityProbes: [ConnectivityReport], isEnrolled: Bool = false) -> [Finding] {
+    package static func findings(_ connectivityProbes: [ConnectivityReport], isEnrolled: Bool = false)
+        -> [Finding]
+    {
         guard !connectivityProbes.isEmpty else {
             return [
                 .bad(
@@ -237,7 +240,8 @@ package struct ClusterChecks {
 
     private static func remoteMember(_ probe: ConnectivityReport, isEnrolled: Bool) -> Finding? {
         guard let reason = probe.remoteBecause else { return nil }
-        let token = isEnrolled ? "edgenode site token SITE at the head office" : "edgenode cluster invite --zone SITE"
+        let token =
+            isEnrolled ? "edgenode site token SITE at the head office" : "edgenode cluster invite --zone SITE"
         return .warning(
             "zone",
             "\(probe.name ?? "a member") (\(probe.address)) is not on this LAN, and gets no copies: \(reason)",

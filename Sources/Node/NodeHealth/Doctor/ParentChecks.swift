@@ -26,7 +26,8 @@ struct ParentChecks {
 
     private var remedy: String {
         let own = isParentHeadOffice ? "the site's link" : "upstream.parent on this node"
-        return "cached content is still served; check \(own), and [access], [[policy]] and the upstreams on the parent"
+        return
+            "cached content is still served; check \(own), and [access], [[policy]] and the upstreams on the parent"
     }
 
     private var trustRemedy: String {

@@ -123,7 +123,8 @@ public struct NodeStatus: Sendable, Codable, Equatable {
         /// - Parameter failure: why the last request to the server has failed.
         package init(gitServer server: String, failure: String?) {
             self.init(
-                name: Self.name(ofGitServer: server), url: server, isHealthy: failure == nil, detail: failure ?? "")
+                name: Self.name(ofGitServer: server), url: server, isHealthy: failure == nil,
+                detail: failure ?? "")
         }
 
         /// The URL as it was configured: `cluster` for a parent in the node's own cluster.

@@ -16,7 +16,9 @@ package final class ProblemMetricsFamily: Metric {
     package func update(_ present: [Problem]) { problems.withLock { $0 = present } }
 
     package func render(into text: inout String) {
-        let groups = Dictionary(grouping: problems.withLock { $0 }) { Key(code: $0.code, severity: $0.severity) }
+        let groups = Dictionary(grouping: problems.withLock { $0 }) {
+            Key(code: $0.code, severity: $0.severity)
+        }
         let sorted = groups.sorted { ($0.key.code, $0.key.severity) < ($1.key.code, $1.key.severity) }
         let series = sorted.map { key, group -> (labels: [(String, String)], value: Int?) in
             ([("code", key.code), ("severity", key.severity.rawValue)], group.count)
