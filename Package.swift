@@ -272,6 +272,7 @@ let fleet: [Target] = [
     library(
         "FleetHeadOffice",
         [
+            "OperatorAPI",
             "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "RegistryCore", "DeltaTransfer", "Prefetch", "Workloads",
             "HostedLog", "Replication", "Hosting", "StatusReport", "NodeConfig", "FleetModel", "FleetPlan",
@@ -314,9 +315,11 @@ let node: [Target] = [
             "ChunkStore",
             "PullThrough", "OCI", "GoModule", "Access", "Routing",
         ]),
+    library("OperatorAPI", ["Support", "HTTPFront", "PullThrough", "Access", "NIOCore"], compact),
     library(
         "StatusUI",
         [
+            "OperatorAPI",
             "Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "FleetModel", "StatusReport",
             "CEmbeddedFiles",
         ], compact),
@@ -364,6 +367,7 @@ let node: [Target] = [
     library(
         "ContentAdmin",
         [
+            "OperatorAPI",
             "Support", "Holds", "Prefetch", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PullThrough",
             "OCI", "GoModule",
             "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "RegistryCore", "HostedLog",
@@ -391,6 +395,7 @@ let topLevel: [Target] = [
     program(
         "EdgeNode",
         [
+            "OperatorAPI",
             "FleetUpgrade", "PeerExchange", "Problems",
             "HeadOfficeChart",
             "HeadOfficeSetup",

@@ -1,12 +1,11 @@
-import Bundles
 import HTTPFront
 import NIOCore
+import OperatorAPI
 
 /// Runs an admin operation and streams its progress lines, followed by its result, as a response body.
 struct AdminOperation: BodyProducer {
     /// Reports its progress, and returns the line with its result.
-    typealias Work =
-        @Sendable (@escaping @Sendable (WorkProgress) -> Void) async throws -> [UInt8]
+    typealias Work = @Sendable (@escaping ProgressSink) async throws -> [UInt8]
 
     private let lines: AsyncStream<[UInt8]>
     private let task: Task<Void, Never>
@@ -16,12 +15,9 @@ struct AdminOperation: BodyProducer {
         let (lines, continuation) = AsyncStream<[UInt8]>.makeStream(
             bufferingPolicy: .bufferingNewest(16))
         self.lines = lines
-        let send = { @Sendable (event: AdminEvent) in
-            if let line = try? AdminProtocol.encode(event) { continuation.yield(line) }
-        }
         task = Task {
-            do { continuation.yield(try await work { send(AdminEvent(progress: $0)) }) } catch {
-                send(AdminEvent(error))
+            do { continuation.yield(try await work { continuation.yield($0) }) } catch {
+                if let line = try? AdminProtocol.encode(AdminEvent(error)) { continuation.yield(line) }
             }
             continuation.finish()
         }

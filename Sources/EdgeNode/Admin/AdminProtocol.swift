@@ -6,6 +6,7 @@ import HTTPFront
 import Holds
 import NodeCluster
 import NodeConfig
+import OperatorAPI
 import Replication
 import Retention
 import Support
@@ -14,7 +15,6 @@ import Support
 /// one JSON line, preceded by progress lines for long operations.
 enum AdminProtocol {
     static let prefix = "/api/v1/admin/"
-    static let contentType = "application/jsonl"
 
     /// The maximum request size in bytes. An export may list every module of a large go.sum.
     static let requestLimit: Int64 = 16 << 20
@@ -28,10 +28,17 @@ enum AdminProtocol {
         var owner: HoldOwner
     }
 
-    /// The response to `pins` and `holds`, which read one field each.
-    struct PinList: Encodable {
+    struct PinList: Codable, Sendable {
         var pins: [String]
+        /// Nil from release 0.4.0 and earlier.
         var holds: [Hold]?
+    }
+
+    struct PinChange: Codable, Sendable { var changed: Bool }
+
+    struct PeerList: Codable, Sendable {
+        /// Nil if the node is not in a cluster.
+        var cluster: ClusterSummary?
     }
 
     struct HoldingsRequest: Codable, Sendable {
@@ -44,6 +51,13 @@ enum AdminProtocol {
     struct CertificateRequest: Codable, Sendable {
         var node: String
         var certificate: Data?
+    }
+
+    struct CertificateReply: Codable, Sendable {
+        /// The known certificate, if it was requested. It is empty if the node knows none.
+        var certificate: Data?
+        /// Whether a submitted certificate is newer than the known one.
+        var changed: Bool?
     }
 
     struct DoctorRequest: Codable, Sendable { var offline: Bool }
@@ -61,36 +75,137 @@ enum AdminProtocol {
     /// A response that is generated while it is sent.
     typealias File = (byteCount: Int64?, body: any BodyProducer)
 
-    static let peers = AdminCall<NoArguments, ClusterSummary>("peers", field: "cluster")
-    static let probePeers = AdminCall<NoArguments, [ConnectivityReport]>("trials", field: "trials")
-    static let applyRevocations = AdminCall<NoArguments, Bool>("revocations", field: "changed")
-    static let rotateKeys = AdminCall<RotateRequest, [String]>("rotate", field: "notes")
-    static let getCertificate = AdminCall<CertificateRequest, Data>("certificate", field: "certificate")
-    static let applyCertificate = AdminCall<CertificateRequest, Bool>("certificate", field: "changed")
-    static let doctor = AdminCall<DoctorRequest, DoctorReply>("doctor", field: "doctor")
-    static let reload = AdminCall<NoArguments, ReloadReport>("reload", field: "reloaded")
-    static let runner = AdminCall<RunnerService.Request, RunnerService.Reply>("runner", field: "runner")
-    static let pins = AdminCall<NoArguments, [String]>("pins", field: "pins")
-    static let holds = AdminCall<NoArguments, [Hold]>("pins", field: "holds")
-    static let attribute = AdminCall<PinOwnerRequest, Bool>("pin-owner", field: "changed")
-    static let pin = AdminCall<PatternRequest, Bool>("pin", field: "changed")
-    static let unpin = AdminCall<PatternRequest, Bool>("unpin", field: "changed")
-    static let missing = AdminCall<HoldingsRequest, [String]>("lacking", field: "lacking")
-    static let checkIndex = AdminCall<NoArguments, [String]>("index", field: "damage")
-    static let verify = AdminCall<NoArguments, VerifySummary>("verify", field: "verified")
-    static let collect = AdminCall<CollectRequest, CollectSummary>("gc", field: "collected")
-    static let undelete = AdminCall<UndeleteRequest, UndeleteReport>("undelete", field: "undeleted")
-    static let retention = AdminCall<RetentionRequest, RetentionReport>("retention", field: "retention")
-    static let importing = AdminCall<ImportRequest, ImportSummary>("import", field: "imported")
-    static let planExport = AdminCall<ExportRequest, ExportSummary>("export-plan", field: "exportPlan")
-    static let export = AdminCall<ExportRequest, File>("export")
-    static let inventory = AdminCall<NoArguments, File>("inventory")
+    static func encode(_ line: some Encodable) throws -> [UInt8] {
+        try JSONStyle.plain.withNewline.encode(line)
+    }
+}
 
-    static func isPattern(_ text: String) -> Bool {
-        (1...1024).contains(text.utf8.count) && text.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7f }
+/// The calls for the node and its cluster.
+extension AdminProtocol {
+    static let reload = OperatorRoute<NoArguments, ReloadReport>(
+        admin: "reload", request: .arguments, response: .field("reloaded"),
+        audit: .record(.admin) { _, report, user in
+            AuditNote("configuration", "reload", by: user, details: report.lines)
+        })
+
+    /// The output is nil while the node starts.
+    static let doctor = OperatorRoute<DoctorRequest, DoctorReply?>(
+        admin: "doctor", request: .arguments, response: .optionalField("doctor"), audit: .changesNothing)
+
+    static let runner = OperatorRoute<RunnerService.Request, RunnerService.Reply?>(
+        admin: "runner", request: .arguments, response: .optionalField("runner"),
+        audit: .record(.rollout) { request, reply, user in
+            guard reply?.changed == true else { return nil }
+            let details = request.status.map { [$0.state.rawValue] } ?? []
+            return AuditNote(request.name, "runner \(request.action.rawValue)", by: user, details: details)
+        })
+
+    static let peers = OperatorRoute<NoArguments, PeerList>(
+        admin: "peers", request: .arguments, response: .line, audit: .changesNothing)
+
+    /// Probes connectivity to and from each peer.
+    static let probePeers = OperatorRoute<NoArguments, [ConnectivityReport]>(
+        admin: "trials", request: .arguments, response: .field("trials"), audit: .changesNothing)
+
+    /// Applies the revocation list in the data directory. The output is false if the node is not in a cluster.
+    static let applyRevocations = OperatorRoute<NoArguments, Bool>(
+        admin: "revocations", request: .arguments, response: .field("changed"),
+        audit: .record(.admin) { _, isApplied, user in
+            isApplied ? AuditNote("cluster", "revoke", by: user) : nil
+        })
+
+    /// The output has the lines to show, and is empty if the node is not in a cluster.
+    static let rotateKeys = OperatorRoute<RotateRequest, [String]>(
+        admin: "rotate", request: .arguments, response: .field("notes"),
+        audit: .record(.admin) { _, notes, user in
+            notes.isEmpty ? nil : AuditNote("cluster", "rotate", by: user)
+        })
+
+    static let certificate = OperatorRoute<CertificateRequest, CertificateReply>(
+        admin: "certificate", request: .arguments, response: .line,
+        audit: .record(.admin) { request, reply, user in
+            reply.changed == true ? AuditNote(request.node, "certificate", by: user) : nil
+        })
+}
+
+/// The calls for the store.
+extension AdminProtocol {
+    static let pins = OperatorRoute<NoArguments, PinList>(
+        admin: "pins", request: .arguments, response: .line, audit: .changesNothing)
+
+    static let pin = OperatorRoute<PatternRequest, PinChange>(
+        admin: "pin", request: .arguments.validated(by: checkPattern), response: .line,
+        audit: .record(.pin, pinNote))
+
+    static let unpin = OperatorRoute<PatternRequest, PinChange>(
+        admin: "unpin", request: .arguments.validated(by: checkPattern), response: .line,
+        audit: .record(.unpin, pinNote))
+
+    static let attribute = OperatorRoute<PinOwnerRequest, Bool>(
+        admin: "pin-owner", request: .arguments, response: .field("changed"),
+        audit: .record(.admin) { request, _, user in
+            let detail = "\(pluralize(request.patterns.count, "pin")) of \(request.owner)"
+            return request.patterns.isEmpty
+                ? nil : AuditNote("pins", "set owner", by: user, details: [detail])
+        })
+
+    static let missing = OperatorRoute<HoldingsRequest, [String]>(
+        admin: "lacking", request: .arguments, response: .field("lacking"), audit: .changesNothing)
+
+    static let checkIndex = OperatorRoute<NoArguments, [String]>(
+        admin: "index", request: .arguments, response: .field("damage"),
+        audit: .record(.admin) { _, damage, user in
+            damage.isEmpty ? nil : AuditNote("store", "index repair", by: user)
+        })
+
+    static let verify = OperatorRoute<NoArguments, VerifySummary>(
+        admin: "verify", request: .arguments, response: .progressAndField("verified"),
+        audit: .record(.admin) { _, summary, user in
+            AuditNote("store", "verify", by: user, details: ["\(summary.damaged.count) corrupt"])
+        })
+
+    static let collect = OperatorRoute<CollectRequest, CollectSummary>(
+        admin: "gc", request: .arguments, response: .progressAndField("collected"),
+        audit: .record(.admin) { request, summary, user in
+            AuditNote(
+                "store", request.purge == true ? "gc --purge" : "gc", by: user,
+                details: ["freed \(summary.freedBytes) bytes"])
+        })
+
+    static let undelete = OperatorRoute<UndeleteRequest, UndeleteReport>(
+        admin: "undelete", request: .arguments, response: .progressAndField("undeleted"),
+        audit: .recordedByStore(.push))
+
+    /// The retention policies record each name that they delete.
+    static let retention = OperatorRoute<RetentionRequest, RetentionReport>(
+        admin: "retention", request: .arguments, response: .progressAndField("retention"),
+        audit: .record(.admin) { request, _, user in
+            request.forget.map { AuditNote($0, "retention --forget", by: user) }
+        })
+
+    static let importing = OperatorRoute<ImportRequest, ImportSummary>(
+        admin: "import", request: .arguments, response: .progressAndField("imported"),
+        audit: .recordedByStore(.import))
+
+    static let planExport = OperatorRoute<ExportRequest, ExportSummary>(
+        admin: "export-plan", request: .arguments, response: .field("exportPlan"), audit: .changesNothing)
+
+    static let export = OperatorRoute<ExportRequest, File>(
+        admin: "export", request: .arguments, response: .file, audit: .changesNothing)
+
+    static let inventory = OperatorRoute<NoArguments, File>(
+        admin: "inventory", request: .arguments, response: .file, audit: .changesNothing)
+
+    /// - Throws: `CommandFailure.usage` for an invalid pattern.
+    static func checkPattern(_ request: PatternRequest) throws {
+        let bytes = request.pattern.utf8
+        let hasControlCharacters = bytes.contains { $0 < 0x20 || $0 == 0x7f }
+        guard (1...1024).contains(bytes.count), !hasControlCharacters else {
+            throw CommandFailure(.usage, "the pattern must have 1 to 1024 bytes and no control characters")
+        }
     }
 
-    static func encode(_ line: some Encodable) throws -> [UInt8] {
-        Array(try JSONEncoder().encode(line)) + [UInt8(ascii: "\n")]
+    static func pinNote(_ request: PatternRequest, _ reply: PinChange, user: String) -> AuditNote? {
+        reply.changed ? AuditNote(request.pattern) : nil
     }
 }

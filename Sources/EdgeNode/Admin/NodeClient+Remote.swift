@@ -1,4 +1,7 @@
 import FoundationEssentials
+import HTTPFront
+import Identity
+import OperatorAPI
 import Prefetch
 import StatusReport
 import Support
@@ -35,28 +38,17 @@ extension NodeClient {
         return "Basic " + Base64.encode(Array("\(user):\(password)".utf8))
     }
 
-    /// Returns the body of a successful response of the API.
+    /// Sends a request to the login endpoint, and returns the body of a successful response.
     /// - Throws: `CommandFailure` with the node's message for any other.
-    func api(_ path: String, method: HTTPVerb = .get, body: Data? = nil) async throws -> Data {
+    func sendLoginRequest(_ method: HTTPMethod, query: String? = nil, body: Data? = nil) async throws -> Data
+    {
         let answer = try await get(
-            path, method: method, body: body, keeping: 256 << 20,
-            timeout: method == .get ? .seconds(30) : .hours(1))
-        let text = answer.text.prefix(10_000).trimmed(of: \.isWhitespace)
-        switch answer.status {
-        case 200: return Data(answer.body)
-        case 400: throw CommandFailure(.usage, text)
-        case 401, 403:
-            throw CommandFailure(
-                .noPermission,
-                text + loginHint)
-        case 404, 405, 410:
-            throw CommandFailure(
-                .unavailable, "the node does not know this command; upgrade it, or restart it if you have")
-        case 422: throw CommandFailure(.incomplete, text)
-        default:
-            throw CommandFailure(
-                .unavailable, "the node responded with status \(answer.status): \(text.prefix(300))")
+            IdentityResponder.path + (query.map { "?" + $0 } ?? ""), method: method, body: body,
+            timeout: .hours(1))
+        guard answer.status == 200 else {
+            throw FailureFormat.text().decode(answer.status, answer.body, loginHint)
         }
+        return Data(answer.body)
     }
 
     /// Makes the node fetch `path` without sending its body.
@@ -81,10 +73,5 @@ extension NodeClient {
         if [400, 404, 410].contains(answer.status) || answer.status == 200 && !isComplete { return nil }
         answer.size = total
         return answer
-    }
-
-    func remotePins(_ method: HTTPVerb = .get, pattern: String = "") async throws -> Data {
-        try await api(
-            OperatorResponder.pinsPath + "?pattern=\(PercentEncoding.encodeQuery(pattern))", method: method)
     }
 }

@@ -1,5 +1,4 @@
 import AsyncHTTPClient
-import Bundles
 import FoundationEssentials
 import Glibc
 import HTTPFront
@@ -7,6 +6,7 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import NodeConfig
+import OperatorAPI
 import StatusReport
 import Support
 import Upstream
@@ -43,8 +43,6 @@ package struct NodeClient: Sendable {
         self.init(base: url.hasSuffix("/") ? String(url.dropLast()) : url, check: nil)
         (login, isRemote) = (Self.login(for: parsed), true)
     }
-
-    package enum HTTPVerb: String, Sendable { case get, post, put, delete }
 
     /// Whether this client has the token from the node's run file and may therefore administer the store.
     var isTrusted: Bool { token != nil }
@@ -130,7 +128,7 @@ package struct NodeClient: Sendable {
     /// - Parameter parts: called with each part of a successful response's body.
     /// - Throws: `Unreachable`, or `Interrupted` if the node was reached.
     package func get(
-        _ path: String, method: HTTPVerb = .get, body: Data? = nil, headers: [(String, String)] = [],
+        _ path: String, method: HTTPMethod = .get, body: Data? = nil, headers: [(String, String)] = [],
         keeping limit: Int = 16 << 20, timeout: TimeAmount = .seconds(30),
         parts: (ByteBufferView) -> Void = { _ in }
     ) async throws -> Answer {
@@ -158,18 +156,16 @@ package struct NodeClient: Sendable {
             body: Array(body.readableBytesView))
     }
 
-    /// Returns the body of a successful response as a stream.
+    /// Sends a call of a backup or restore, and returns the body of a successful response as a stream.
     /// - Throws: the same errors as `get`, and `CommandFailure` for any other status.
-    func body(_ path: String, headers: [(String, String)] = []) async throws -> any BodyProducer {
-        ReceivedBody(try await successfulResponse(.get, path, nil, headers, timeout: .minutes(10)).body)
-    }
-
-    /// Sends a POST, and returns the body of a successful response as a stream.
-    /// - Throws: the same errors as `body`.
     func post(_ path: String, _ body: HTTPClientRequest.Body?, headers: [(String, String)]) async throws
         -> any BodyProducer
     {
-        ReceivedBody(try await successfulResponse(.post, path, body, headers, timeout: .hours(24 * 7)).body)
+        let response = try await send(.post, path, body, headers, timeout: .hours(24 * 7))
+        if response.status == .ok { return ReceivedBody(response.body) }
+        var text: [UInt8] = []
+        try await Self.read(response.body) { if text.count < 1 << 20 { text += $0.readableBytesView } }
+        throw FailureFormat.adminEvent.decode(Int(response.status.code), text, loginHint)
     }
 
     /// Calls `each` for every part of a body as it arrives.
@@ -186,11 +182,11 @@ package struct NodeClient: Sendable {
     }
 
     private func send(
-        _ method: HTTPVerb, _ path: String, _ body: HTTPClientRequest.Body?, _ headers: [(String, String)],
+        _ method: HTTPMethod, _ path: String, _ body: HTTPClientRequest.Body?, _ headers: [(String, String)],
         timeout: TimeAmount
     ) async throws -> HTTPClientResponse {
         var request = HTTPClientRequest(url: base + path)
-        request.method = .init(rawValue: method.rawValue.uppercased())
+        request.method = .init(rawValue: method.name)
         request.body = body
         request.headers.add(contentsOf: headers)
         request.headers.add(name: "User-Agent", value: "edgenode/\(Version.text)")
@@ -238,61 +234,24 @@ package struct NodeClient: Sendable {
         return error
     }
 
-    /// Sends a request, and throws the node's failure unless the status is 200.
-    private func successfulResponse(
-        _ method: HTTPVerb, _ path: String, _ body: HTTPClientRequest.Body?, _ headers: [(String, String)],
-        timeout: TimeAmount
-    ) async throws -> HTTPClientResponse {
-        let response = try await send(method, path, body, headers, timeout: timeout)
-        guard response.status != .ok else { return response }
-        var body: [UInt8] = []
-        try await Self.read(response.body) { if body.count < 1 << 20 { body += $0.readableBytesView } }
-        throw Self.refusal(response.status.code, body)
-    }
-
-    private func start<Input, Output>(_ call: AdminCall<Input, Output>, _ input: Input) async throws
-        -> HTTPClientResponse
-    {
-        // Verifying a large store takes hours; the node's end of the connection bounds the wait.
-        try await successfulResponse(
-            .post, AdminProtocol.prefix + call.name, .bytes(try JSONEncoder().encode(input)),
-            [("Content-Type", "application/json")], timeout: .hours(24 * 7))
-    }
-
-    /// Sends an admin API call, and returns its result if the response has one.
-    func call<Input, Output: Codable>(
-        _ call: AdminCall<Input, Output>, _ input: Input, progress: (WorkProgress) -> Void = { _ in }
-    ) async throws -> Output? {
-        var (rest, output) = ([UInt8](), Output?.none)
-        try await Self.read(start(call, input).body) { part in
-            rest += part.readableBytesView
-            while let end = rest.firstIndex(of: UInt8(ascii: "\n")) {
-                let line = Data(rest[..<end])
-                rest.removeSubrange(...end)
-                let event = try JSONDecoder().decode(AdminEvent.self, from: line)
-                if let failure = event.failure { throw failure }
-                if let found = event.progress { progress(found) }
-                output = try call.output(in: line) ?? output
-            }
+    /// Sends the request of a route, to the local node or to the one at `--url`.
+    /// - Throws: `CommandFailure` with the node's message, `Unreachable` or `Interrupted`.
+    func call<Input, Output>(
+        _ route: OperatorRoute<Input, Output>, _ input: Input, progress: @escaping ProgressSink = { _ in }
+    ) async throws -> Output {
+        let request = try route.request.encode(input)
+        let sent = try await send(
+            route.rules.method, request.target(at: route.rules.path), request.body.map { .bytes($0) },
+            request.headers, timeout: TimeAmount(route.rules.timeout))
+        let response = IncomingResponse(
+            status: Int(sent.status.code), contentType: sent.headers.first(name: "Content-Type") ?? "",
+            contentLength: sent.headers.first(name: "Content-Length").flatMap { Int64($0) },
+            body: ReceivedBody(sent.body), progress: progress)
+        guard route.response.statuses.contains(response.status) else {
+            throw route.rules.failures.decode(
+                response.status, try await response.bytes(limit: 1 << 20), loginHint)
         }
-        return output
-    }
-
-    /// Converts an error response to the failure that it reports, or to a generic failure if it reports none.
-    private static func refusal(_ status: UInt, _ body: [UInt8]) -> CommandFailure {
-        let line = try? JSONDecoder().decode(AdminEvent.self, from: Data(body))
-        if let failure = line?.failure { return failure }
-        let text = String(decoding: body.prefix(1000), as: UTF8.self).split(separator: "\n").first ?? ""
-        return CommandFailure(.unavailable, "the node responded with status \(status): \(text)")
-    }
-
-    /// Sends an admin API call that responds with a file.
-    func file<Input>(_ call: AdminCall<Input, AdminProtocol.File>, _ input: Input) async throws
-        -> AdminProtocol.File
-    {
-        let response = try await start(call, input)
-        let length = response.headers.first(name: "Content-Length").flatMap { Int64($0) }
-        return (length, ReceivedBody(response.body))
+        return try await route.response.decode(response)
     }
 
     /// Returns the node's status, both decoded and as the original text.
@@ -305,10 +264,8 @@ package struct NodeClient: Sendable {
                 "the node responded with status \(answer.status): \(answer.text.prefix(300).trimmed(of: \.isNewline))"
                     + (answer.status == 401 ? loginHint : ""))
         }
-        let decoder = JSONDecoder()
-        decoder.keyDecodingStrategy = .convertFromSnakeCase
         do {
-            return (try decoder.decode(NodeStatusReport.self, from: Data(answer.body)), answer.text)
+            return (try JSONStyle.snakeCase.decode(NodeStatusReport.self, from: answer.body), answer.text)
         } catch {
             throw CommandFailure(.badData, "the server is not an edgenode of this version: \(error)")
         }

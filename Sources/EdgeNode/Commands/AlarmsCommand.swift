@@ -25,8 +25,6 @@ struct AlarmsCommand: AsyncParsableCommand {
         let alarms = try await client.status().report.node.listedAlarms
         for alarm in alarms { Terminal.show("\(alarm)") }
         guard seen, let last = alarms.last else { return }
-        let answer = try await client.get(
-            "\(AlarmAcknowledgementResponder.path)?until=\(last.time)", method: .delete)
-        guard answer.status == 303 else { throw CommandFailure(.unavailable, answer.text) }
+        try await client.call(AlarmRoutes.clear, last.time)
     }
 }

@@ -218,7 +218,7 @@ struct ClusterRevokeCommand: AsyncParsableCommand {
         )
         let isApplied: Bool
         do {
-            isApplied = try await running?.applyRevocations() ?? false
+            isApplied = try await running?.call(AdminProtocol.applyRevocations, .init()) ?? false
         } catch is NodeClient.Unreachable {
             isApplied = false
         }

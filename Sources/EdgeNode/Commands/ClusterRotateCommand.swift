@@ -17,7 +17,7 @@ struct ClusterRotateCommand: AsyncParsableCommand {
 
     func run() async throws {
         let running = try options.loadForRunningNode().runningNode()
-        let lines = try await running.rotateKeys(force: force)
+        let lines = try await running.call(AdminProtocol.rotateKeys, .init(force: force))
         guard !lines.isEmpty else { throw CommandFailure(.usage, "the running node is not in a cluster") }
         lines.forEach(Terminal.show)
         // A member that has missed a change of its roles accepts it only from the current root.

@@ -54,10 +54,8 @@ struct FleetCommand: AsyncParsableCommand {
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            let reply = try await options.location.client().api(
-                "\(FleetResponder.statusPath)?site=\(PercentEncoding.encodeQuery(name))", method: .delete)
-            let counts = try JSONDecoder().decode([String: Int].self, from: reply)
-            try options.show(counts, lines: ["forgot \(pluralize(counts["nodes"] ?? 0, "node"))"])
+            let reply = try await options.location.client().call(FleetRoutes.forget, name)
+            try options.show(reply, lines: ["forgot \(pluralize(reply.nodes, "node"))"])
         }
     }
 }

@@ -1,7 +1,6 @@
 import ArgumentParser
 import FleetHeadOffice
 import FleetModel
-import FoundationEssentials
 import Support
 
 /// The commands for a head office that has lost changes (docs/backup.md).
@@ -20,7 +19,8 @@ extension FleetCommand {
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            let reply = try await options.location.client().send(RecoveryRequest(close ? .close : .open))
+            let reply = try await options.location.client().call(
+                RecoveryRoutes.change, RecoveryRequest(close ? .close : .open))
             let opened =
                 "recovery is open for \(RecoveryWindow.days) days; edgenode fleet lists what the sites return"
             try options.show(reply, lines: [close ? "recovery is closed" : opened])
@@ -69,7 +69,7 @@ extension FleetCommand {
             var result = RecoveryRequest.Reply()
             for start in stride(from: 0, to: selected.count, by: RecoveryRequest.idLimit) {
                 let batch = Array(selected[start...].prefix(RecoveryRequest.idLimit))
-                let reply = try await client.send(RecoveryRequest(action, ids: batch))
+                let reply = try await client.call(RecoveryRoutes.change, RecoveryRequest(action, ids: batch))
                 result.secondsLeft = reply.secondsLeft
                 result.decided += reply.decided
                 result.notes = Set(result.notes + reply.notes).sorted()
@@ -78,13 +78,5 @@ extension FleetCommand {
             try options.show(result, lines: lines.isEmpty ? ["nothing changed"] : lines)
             for note in result.notes { Terminal.printError("note: \(note)") }
         }
-    }
-}
-
-extension NodeClient {
-    fileprivate func send(_ request: RecoveryRequest) async throws -> RecoveryRequest.Reply {
-        let body = try FleetResponder.encoder().encode(request)
-        return try FleetResponder.decoder().decode(
-            RecoveryRequest.Reply.self, from: try await api(RecoveryRequest.path, method: .post, body: body))
     }
 }

@@ -58,7 +58,7 @@ struct HeadOfficeSync {
         guard reconciler.isNew || appliedSites.isEmpty && !sites.isEmpty else { return true }
         if reconciler.isNew {
             // Gossip alone does not show that the inventory can be transferred.
-            let peers = (try? await node.connectivityProbes()) ?? []
+            let peers = (try? await node.call(AdminProtocol.probePeers, .init())) ?? []
             let isConnected = peers.contains { $0.there.stream != nil && $0.back?.stream != nil }
             guard isConnected else { return false }
         }
@@ -84,10 +84,9 @@ struct HeadOfficeSync {
 }
 
 extension NodeClient {
-    /// Changes the inventory, or lists it if `change` is nil.
+    /// Changes the site list, or lists it if `change` is nil.
     func sites(_ change: SiteChange?) async throws -> SiteListing {
-        let body = try change.map { try FleetResponder.encoder().encode($0) }
-        let response = try await api(SiteChange.path, method: body == nil ? .get : .post, body: body)
-        return try FleetResponder.decoder().decode(SiteListing.self, from: response)
+        guard let change else { return try await call(SiteRoutes.list, nil) }
+        return try await call(SiteRoutes.change, change)
     }
 }

@@ -66,8 +66,8 @@ struct LoginCommand: AsyncParsableCommand {
         } catch { result = .failure(error as? CommandFailure ?? CommandFailure(.unavailable, "\(error)")) }
         try? await http.shutdown()
         let tokens = try result.get()
-        let answer = try await node.authorized(by: tokens.id).api(
-            IdentityResponder.path, method: .post,
+        let answer = try await node.authorized(by: tokens.id).sendLoginRequest(
+            .post,
             body: tokens.access.map { Data(ProviderClient.form(["access_token": $0]).utf8) })
         let grant = try JSONDecoder().decode(LoginGrant.self, from: answer)
         var logins = try SavedLogins()
@@ -126,8 +126,8 @@ struct LogoutCommand: AsyncParsableCommand {
 
     func run() async throws {
         if let user {
-            let answer = try await location.client().api(
-                IdentityResponder.path + "?" + ProviderClient.form(["user": user]), method: .delete)
+            let answer = try await location.client().sendLoginRequest(
+                .delete, query: ProviderClient.form(["user": user]))
             let text = String(decoding: answer, as: UTF8.self).trimmed(of: \.isNewline)
             guard text == "revoked" else { return Terminal.show(TerminalText.line(text)) }
             Terminal.printError(
@@ -145,8 +145,8 @@ struct LogoutCommand: AsyncParsableCommand {
         }
         do {
             if grant.isRevocable {
-                _ = try await NodeClient(url: "\(origin)").authorized(by: grant.token).api(
-                    IdentityResponder.path, method: .delete)
+                _ = try await NodeClient(url: "\(origin)").authorized(by: grant.token).sendLoginRequest(
+                    .delete)
             }
         } catch let failure as CommandFailure
             where failure.status == .noPermission

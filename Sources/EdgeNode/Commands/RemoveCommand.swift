@@ -4,6 +4,7 @@ import FoundationEssentials
 import Glibc
 import Holds
 import NodeConfig
+import OperatorAPI
 import StatusReport
 import Support
 
@@ -117,6 +118,6 @@ struct RemoveCommand: AsyncParsableCommand {
 
 extension Terminal {
     static func show(json value: some Encodable) throws {
-        show(String(decoding: try ContentsJSON.encoder().encode(value), as: UTF8.self))
+        show(String(decoding: try JSONStyle.readable.encode(value), as: UTF8.self))
     }
 }

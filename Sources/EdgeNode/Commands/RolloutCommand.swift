@@ -82,7 +82,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
         func run() async throws {
             let change = try await options.location.client().changeRollout(
-                name, "/promote", ifRevision: condition.ifRevision)
+                RolloutRoutes.promote, RolloutRequest(name, (), ifRevision: condition.ifRevision))
             try show(change, options, "\(name), revision \(change.revision), goes to all of its sites")
         }
     }
@@ -104,8 +104,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
         func run() async throws {
             let change = try await options.location.client().changeRollout(
-                name, "/rollback" + (revision.map { "?revision=\($0)" } ?? ""),
-                ifRevision: condition.ifRevision)
+                RolloutRoutes.rollBack, RolloutRequest(name, revision, ifRevision: condition.ifRevision))
             let content =
                 change.details?.restores.map { "the content of revision \($0)" } ?? "the earlier content"
             let text =
@@ -127,9 +126,9 @@ struct RolloutCommand: AsyncParsableCommand {
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            try show(
-                try await options.location.client().changeRollout(name, method: .delete), options,
-                "removed \(name)")
+            let change = try await options.location.client().call(
+                RolloutRoutes.remove, RolloutRequest(name, ()))
+            try show(change, options, "removed \(name)")
         }
     }
 }

@@ -101,7 +101,8 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         }
         draft.files = try await moduleFiles(request.modules, client)
         var change = try await client.changeRollout(
-            name, dryRun ? "/plan" : "", draft: draft, ifRevision: condition.ifRevision)
+            dryRun ? RolloutRoutes.plan : RolloutRoutes.create,
+            RolloutRequest(name, draft, ifRevision: condition.ifRevision))
         change.notes += warnings
         let fleet = try await client.fleet()
         let sites = fleet.sites.count { site in

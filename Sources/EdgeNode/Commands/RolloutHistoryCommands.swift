@@ -1,4 +1,5 @@
 import ArgumentParser
+import FleetHeadOffice
 import FleetModel
 import NodeConfig
 import Support
@@ -13,7 +14,7 @@ extension RolloutCommand {
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            let history = try await options.location.client().history(of: name)
+            let history = try await options.location.client().call(RolloutRoutes.history, name)
             try options.show(history, lines: RevisionText.history(history))
         }
     }
@@ -33,7 +34,7 @@ extension RolloutCommand {
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            let history = try await options.location.client().history(of: name)
+            let history = try await options.location.client().call(RolloutRoutes.history, name)
             guard let found = history.revisions.last(where: { revision == nil || $0.revision == revision })
             else {
                 throw CommandFailure(

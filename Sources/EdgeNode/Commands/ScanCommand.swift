@@ -1,5 +1,4 @@
 import ArgumentParser
-import FoundationEssentials
 import StatusReport
 import StatusUI
 
@@ -14,8 +13,7 @@ struct ScanCommand: AsyncParsableCommand {
     @OptionGroup var location: NodeAddressOptions
 
     func run() async throws {
-        let report = try JSONDecoder().decode(
-            ScanReport.self, from: try await location.client().api(ScanReport.path))
+        let report = try await location.client().call(ScanResponder.report, ())
         if json {
             try FleetText.show(json: report)
         } else {

@@ -111,7 +111,8 @@ struct SiteCommand: AsyncParsableCommand {
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            try options.show(try await options.location.client().api(SiteChange.path), as: SiteText.list)
+            try options.show(
+                try await options.location.client().call(SiteRoutes.list, nil), as: SiteText.list)
         }
     }
 
@@ -123,10 +124,10 @@ struct SiteCommand: AsyncParsableCommand {
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            let path = "\(SiteChange.path)?site=\(PercentEncoding.encodeQuery(name))"
-            try options.show(try await options.location.client().api(path), as: SiteText.details)
+            let client = try options.location.client()
+            try options.show(try await client.call(SiteRoutes.list, name), as: SiteText.details)
             guard !options.json else { return }
-            let site = try await options.location.client().fleet().sites.first { $0.name == name }
+            let site = try await client.fleet().sites.first { $0.name == name }
             site.map(SiteText.problems)?.forEach(Terminal.show)
         }
     }
@@ -263,17 +264,15 @@ extension FleetOptions {
     fileprivate func send(_ change: SiteChange, node: String? = nil) async throws {
         var change = change
         change.node = node
-        let body = try FleetResponder.encoder().encode(change)
         do {
-            let response = try await location.client().api(SiteChange.path, method: .post, body: body)
-            let reply = try FleetResponder.decoder().decode(SiteListing.self, from: response)
+            let reply = try await location.client().call(SiteRoutes.change, change)
             guard change.tokenSecret == nil || reply.changed != nil else {
                 throw CommandFailure(
                     .incomplete,
                     "the head office's release has ignored --token-file and issued a random token; upgrade and "
                         + "restart it, and repeat the command with --if-missing")
             }
-            try show(response) { SiteText.outcome(of: change, $0) }
+            try show(reply) { SiteText.outcome(of: change, $0) }
             try change.checkScope(in: reply)
         } catch var error as NodeClient.Unreachable {
             if location.url == nil, let (configuration, file) = try? location.options.load(),
@@ -285,8 +284,7 @@ extension FleetOptions {
         }
     }
 
-    fileprivate func show(_ response: Data, as text: (SiteListing) -> [String]) throws {
-        let listing = try FleetResponder.decoder().decode(SiteListing.self, from: response)
+    fileprivate func show(_ listing: SiteListing, as text: (SiteListing) -> [String]) throws {
         try show(listing, lines: text(listing))
         for note in listing.notes ?? [] { Terminal.printError("note: \(note)") }
     }

@@ -1,6 +1,5 @@
 import ArgumentParser
 import FleetHeadOffice
-import FoundationEssentials
 import NodeConfig
 import Support
 
@@ -42,11 +41,11 @@ struct SiteConfigCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        guard file != nil || !set.isEmpty || !unset.isEmpty else { return try await list() }
         var change = SettingsChange()
         change.site = name
         change.label = label.first
         change.all = all
+        guard file != nil || !set.isEmpty || !unset.isEmpty else { return try await list(change) }
         change.set = set
         change.unset = unset
         change.dryRun = dryRun
@@ -55,11 +54,9 @@ struct SiteConfigCommand: AsyncParsableCommand {
                 throw CommandFailure(error)
             }
         }
-        let body = try FleetResponder.encoder().encode(change)
         let reply: SettingsListing
         do {
-            reply = try decode(
-                try await options.location.client().api(SettingsChange.path, method: .post, body: body))
+            reply = try await options.location.client().call(SettingsRoutes.change, change)
         } catch let failure as CommandFailure where failure.status == .usage {
             throw CommandFailure(
                 .usage, change.file.map { addingLines(to: failure.message, of: $0) } ?? failure.message)
@@ -69,11 +66,8 @@ struct SiteConfigCommand: AsyncParsableCommand {
         InventoryCommit.notes(notReplicatedTo: reply.notReplicatedTo).forEach(Terminal.printError)
     }
 
-    private func list() async throws {
-        let query =
-            name.map { "site=\(PercentEncoding.encodeQuery($0))" }
-            ?? label.first.map { "label=\(PercentEncoding.encodeQuery($0))" } ?? "all=true"
-        let reply = try decode(try await options.location.client().api("\(SettingsChange.path)?\(query)"))
+    private func list(_ selection: SettingsChange) async throws {
+        let reply = try await options.location.client().call(SettingsRoutes.list, selection)
         try options.show(reply, lines: SettingsText.document(reply))
         for warning in reply.warnings { Terminal.printError("warning: \(warning)") }
     }
@@ -88,9 +82,5 @@ struct SiteConfigCommand: AsyncParsableCommand {
             let found = issues.firstIndex { line.hasSuffix(": \($0.key): \($0.message)") }
             return found.map { "the file is invalid: \(issues.remove(at: $0))" } ?? String(line)
         }.joined(separator: "\n")
-    }
-
-    private func decode(_ response: Data) throws -> SettingsListing {
-        try FleetResponder.decoder().decode(SettingsListing.self, from: response)
     }
 }

@@ -1,7 +1,6 @@
 import ArgumentParser
 import FleetHeadOffice
 import FleetModel
-import FoundationEssentials
 import NodeConfig
 import Support
 
@@ -66,9 +65,7 @@ struct SiteDiagnosticOptions: ParsableArguments {
         var query = query
         query.node = node
         try query.validate()
-        let body = try await options.location.client().api(
-            DiagnosticQuery.path, method: .post, body: try FleetResponder.encoder().encode(query))
-        let diagnosis = try FleetResponder.decoder().decode(SiteDiagnosis.self, from: body)
+        let diagnosis = try await options.location.client().call(DiagnosticRoutes.ask, query)
         let lines = diagnosis.nodes.map(Self.lines).joined(separator: [""])
         try options.show(diagnosis, lines: lines.map(TerminalText.line))
         let silent = diagnosis.nodes.filter { $0.state != .answered }.map { TerminalText.line($0.name) }

@@ -136,7 +136,7 @@ struct Doctor: Sendable {
         findings += cluster.trust(members)
         if case .site(let list, _, _) = mode, list.members.count == 1 { return findings }
         if cluster.isOnlyPod, members.peers.isEmpty { return findings }
-        let connectivityProbes = try await client.connectivityProbes()
+        let connectivityProbes = try await client.call(AdminProtocol.probePeers, .init())
         let refusals = cluster.refusals(members)
         // A rejection shows that the network path works, so skip the connectivity findings.
         if connectivityProbes.isEmpty, !refusals.isEmpty { return findings + refusals }

@@ -3,6 +3,7 @@ import FoundationEssentials
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
+import OperatorAPI
 import Support
 import Synchronization
 import Upstream
@@ -27,8 +28,8 @@ final class NodeDiagnostics: Sendable {
     func connect(_ source: Source) { self.source.withLock { $0 = source } }
     func connect(_ runFile: RunFile) { self.runFile.withLock { $0 = runFile } }
 
-    var adminHandler: AdminHandler {
-        .result(AdminProtocol.doctor) { try await self.doctor(offline: $0.offline) }
+    var adminHandler: OperatorHandler {
+        AdminProtocol.doctor.handler { request, _ in try await self.doctor(offline: request.offline) }
     }
 
     /// Answers the head office, without secrets.

@@ -3,6 +3,7 @@ import FleetModel
 import FoundationEssentials
 import Glibc
 import NodeConfig
+import OperatorAPI
 import StatusReport
 import StatusUI
 import Support
@@ -10,9 +11,7 @@ import Support
 /// Formats the fleet's status for a terminal.
 enum FleetText {
     static func show(json value: some Encodable) throws {
-        let encoder = FleetResponder.encoder()
-        encoder.outputFormatting.insert(.prettyPrinted)
-        Terminal.show(String(decoding: try encoder.encode(value), as: UTF8.self))
+        Terminal.show(String(decoding: try JSONStyle.snakeCase.indented.encode(value), as: UTF8.self))
     }
 
     /// The problems, and then the sites with the most urgent first.

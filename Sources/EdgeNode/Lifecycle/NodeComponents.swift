@@ -294,8 +294,8 @@ final class NodeComponents: Sendable {
                     peers: serving.withLock { $0 }.peersReport,
                     backup: BackupResponder(
                         LocalBackupNode(persistent.hosting, pins: fleet.pins, audit: persistent.audit)),
-                    runners: fleet.service.site.runners, reload: reload
-                ).adding(persistent.diagnostics.adminHandler))
+                    runners: fleet.service.site.runners, others: [persistent.diagnostics.adminHandler],
+                    reload: reload))
         ]
     }
 

@@ -23,6 +23,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
+import OperatorAPI
 import Prefetch
 import ProxyFront
 import PullThrough
@@ -257,10 +258,6 @@ struct ServingComponents: Sendable {
     /// Returns the routes that every HTTP server serves.
     func routes(_ status: NodeStatusSource, _ fleet: FleetComponents) -> [Router.Route] {
         let access = clients.accessControls.access
-        let pins = pinStore(fleet)
-        let contents = StoreContents(
-            persistent.hosting, pins: fleet.pins, names: parser, audit: persistent.audit,
-            knowledge: diagnostics)
         let fetch = Router.Route(
             .prefix(FetchRoute.path), about: "fetch content without receiving it",
             FetchResponder(content, content: Router(contentRoutes)))
@@ -271,15 +268,14 @@ struct ServingComponents: Sendable {
         }
         pages.append(
             Router.Route(.exact(ScanResponder.pagePath), about: "vulnerable and outdated modules", scan))
+        pages += OperatorDispatcher.routes(
+            AlarmRoutes.handlers(status), access: access, audit: persistent.audit)
         let sites = SitesResponder(
-            enrollment, nodeTokens: nodeTokens, access: access, audit: persistent.audit,
-            candidates: { [service = fleet.service] in service.candidates(ofSite: $0) },
-            reports: { [service = fleet.service] in service.reports(ofSites: $0) })
-        var others = [
-            Router.Route(.exact(ScanReport.path), about: "vulnerable and outdated modules as JSON", scan)
-        ]
+            enrollment, access: access, audit: persistent.audit, reports: fleet.service.reports(ofSites:))
+        var others = OperatorDispatcher.routes(
+            operatorHandlers(fleet) + [scan.reportHandler], access: access, audit: persistent.audit)
         others += sites.routes + [readinessRoute(fleet, isForMembers: false)]
-        others += DiagnosticsResponder.routes(fleet.service, audit: persistent.audit)
+        others.append(DiagnosticAnswerResponder.route(fleet.service))
         others.append(
             NodeAdmissionResponder.route(
                 configuration, key: persistent.nodeKey, audit: persistent.audit,
@@ -290,11 +286,7 @@ struct ServingComponents: Sendable {
                 PackResponder(fleet.service, content: Router(contentRoutes))))
         if let identity { others += identity.loginRoutes + identity.nodeRoutes }
         others += ClientConfigResponder.routes(clientOffer, access: access, observer: fleet.clients)
-        others += ContentsResponder.routes(contents, access: access)
-        let operators = OperatorResponder(
-            administration: pins, peers: peersReport, access: access, audit: persistent.audit)
-        others += operators.routes
-        others += FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch]
+        others += fleet.service.reportRoutes + [fetch]
         others += NewMachineGate.guarding(contentRoutes, fleet.service.site)
         var routes = persistent.pullCheck.adding(to: pages + others)
         if configuration.access.settings.anonymousNetworks != nil {
@@ -307,6 +299,27 @@ struct ServingComponents: Sendable {
             routes[index] = routes[index].wrapped { CookieResponder($0) }
         }
         return routes
+    }
+
+    private func operatorHandlers(_ fleet: FleetComponents) -> [OperatorHandler] {
+        let access = clients.accessControls.access
+        let service = fleet.service
+        let contents = StoreContents(
+            persistent.hosting, pins: fleet.pins, names: parser, audit: persistent.audit,
+            knowledge: diagnostics)
+        let groups = [
+            FleetRoutes.handlers(service),
+            RecoveryRoutes.handlers(service),
+            RolloutRoutes.handlers(service),
+            SiteRoutes.handlers(
+                enrollment, nodeTokens: nodeTokens, candidates: service.candidates(ofSite:),
+                reports: service.reports(ofSites:)),
+            SettingsRoutes.handlers(enrollment, reports: service.reports(ofSites:)),
+            DiagnosticRoutes.handlers(service),
+            ContentRoutes.handlers(contents, access: access),
+            PinRoutes.handlers(pinStore(fleet), peers: peersReport, access: access),
+        ]
+        return Array(groups.joined())
     }
 
     /// Nil unless a policy rule has requirements.

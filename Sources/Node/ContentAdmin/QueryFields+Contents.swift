@@ -53,15 +53,15 @@ extension ContentQuery {
         includesParts = try fields.flag("all")
     }
 
-    /// The equivalent URL query string.
-    package var text: String {
-        var fields = names.map { ("name", $0) }
+    /// The equivalent URL query fields.
+    var fields: [(String, String?)] {
+        var fields: [(String, String?)] = names.map { ("name", $0) }
         if let kind { fields.append(("kind", kind.rawValue)) }
         if order != .name { fields.append(("order", order.rawValue)) }
         if let limit { fields.append(("limit", "\(limit)")) }
         if let unusedFor { fields.append(("unused_seconds", "\(unusedFor)")) }
         if onlyPinned { fields.append(("pinned", "true")) }
         if includesParts { fields.append(("all", "true")) }
-        return fields.map { "\($0)=\(PercentEncoding.encodeQuery($1))" }.joined(separator: "&")
+        return fields
     }
 }

@@ -21,6 +21,8 @@ public struct AuditEvent: Sendable, Equatable {
         case login
         /// The site inventory was changed, or a node's request to join was refused.
         case site
+        /// An operator changed the node itself, for example by reloading it or by clearing its alarms.
+        case admin
     }
 
     public var action: Action

@@ -9,8 +9,6 @@ package struct SiteChange: Codable, Sendable {
         case add, imaging, set, token, replace, remove, adopt, revoke
     }
 
-    package static let path = "/api/v1/sites"
-
     package var action: Action
     /// A site's name; a pattern for `imaging` and `adopt`; a token's ID for `revoke`.
     package var name: String

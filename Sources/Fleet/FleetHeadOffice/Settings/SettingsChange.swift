@@ -5,7 +5,6 @@ import Support
 /// The body of `POST /api/v1/sites/settings`: an operator's change to the settings of one scope
 /// (docs/reference/http.md).
 package struct SettingsChange: Codable, Sendable {
-    package static let path = "/api/v1/sites/settings"
     /// The most bytes of a file, which leaves room for escapes in the 64 KiB of a request.
     package static let fileByteLimit = 48 << 10
 

@@ -4,7 +4,6 @@ import Support
 package struct DiagnosticQuery: Codable, Sendable, Equatable {
     package enum Verb: String, Codable, Sendable { case doctor, logs }
 
-    package static let path = "/api/v1/sites/diagnostics"
     package static let defaultLines = 100
     package static let lineLimit = 2000
 

@@ -30,7 +30,6 @@ package struct ScanReport: Codable, Sendable {
         case scanned, modules
     }
 
-    package static let path = "/api/v1/scan"
     package static let columns = ["module", "version", "latest", "vulnerability", "fixed in", "summary"]
 
     /// Nil without a database, in which case vulnerabilities are unknown.

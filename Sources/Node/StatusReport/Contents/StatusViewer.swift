@@ -18,7 +18,13 @@ package struct StatusViewer: Sendable {
 
     /// - Throws: `AccessDenial` if the caller may not see the status.
     package init(_ request: Request, _ access: AccessRules) async throws(AccessDenial) {
-        admission = try await access.admit(request, to: .node).verdict().get()
+        await self.init(
+            request, access, admission: try await access.admit(request, to: .node).verdict().get())
+    }
+
+    /// Creates the viewer for a caller that is already admitted to the node.
+    package init(_ request: Request, _ access: AccessRules, admission: Admission) async {
+        self.admission = admission
         self.access = access
         guard let role = admission.role else {
             // Drop the credentials, so that a wrong password is not checked again for each name.

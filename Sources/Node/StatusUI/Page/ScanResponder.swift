@@ -1,12 +1,14 @@
 import Access
 import HTTPFront
+import OperatorAPI
 import StatusReport
-
-import class FoundationEssentials.JSONEncoder
 
 /// Serves the vulnerable and outdated modules, as JSON or as a page.
 package struct ScanResponder: Responder {
     package static let pagePath = "/scan"
+    package static let report = OperatorRoute<Void, ScanReport>(
+        .get, "/api/v1/scan", summary: "lists vulnerable and outdated modules", access: .statusReaders,
+        request: .empty, response: .json(.plain), failures: .text([:]), audit: .changesNothing)
     private static let pageSize = 2000
 
     private let access: AccessRules
@@ -17,14 +19,17 @@ package struct ScanResponder: Responder {
         self.scan = scan
     }
 
+    package var reportHandler: OperatorHandler {
+        Self.report.handler { _, caller in
+            try await scan(StatusViewer(caller.request, access, admission: caller.admission))
+        }
+    }
+
+    /// Serves the page.
     package func respond(to request: Request) -> Answer {
         StatusResponders.answer(request, access) { viewer in
             do {
-                let report = try await scan(viewer)
-                guard request.target == Self.pagePath else {
-                    return .json(Array(try JSONEncoder().encode(report)))
-                }
-                return page(report, QueryFields(request.query)).response(for: viewer)
+                return page(try await scan(viewer), QueryFields(request.query)).response(for: viewer)
             } catch { return .text(.internalServerError, "failed to scan the store: \(error)") }
         }
     }

@@ -37,7 +37,7 @@ extension StatusPage {
         }
         return """
             <section><h2>Alarms</h2>\(lines.joined(separator: "\n"))
-            <form method="post" action="\(AlarmAcknowledgementResponder.path)?until=\(Markup.escaped(last.time))"><button>Mark as seen</button>
+            <form method="post" action="\(AlarmRoutes.clearFromPage.rules.path.text())?until=\(Markup.escaped(last.time))"><button>Mark as seen</button>
             <span class="soft">Requires the operator role. Or run: edgenode alarms --seen</span></form></section>
             """
     }

@@ -26,9 +26,6 @@ public enum StatusResponders {
                     source: source, metrics: metrics, access: access, history: history, cached: cached,
                     fleet: fleet, sources: pages)),
             Router.Route(
-                .exact(AlarmAcknowledgementResponder.path), about: "DELETE: mark alarms as seen",
-                AlarmAcknowledgementResponder(source: source, access: access)),
-            Router.Route(
                 .exact("/api/v1/status"), about: "status as JSON",
                 StatusAPIResponder(source: source, metrics: metrics, access: access)),
             Router.Route(

@@ -1,51 +1,58 @@
-import Access
 import FleetModel
 import HTTPFront
-import NIOCore
-import PullThrough
+import OperatorAPI
 import Support
 
-/// Shows and changes the settings that the head office holds for its sites (docs/reference/http.md).
-struct SettingsEndpoint {
-    let service: EnrollmentService
-    let access: AccessRules
-    let audit: any AuditLog
-    let reports: EnrollmentService.Reports
+/// The routes that show and change the settings that the head office holds for its sites.
+package struct SettingsRoutes: Sendable {
+    /// Only the scope of the input counts.
+    package static let list = OperatorRoute<SettingsChange, SettingsListing>(
+        .get, "/api/v1/sites/settings", summary: "lists the settings of sites",
+        access: .role(.operator, "to list the settings of sites"), request: scopeInQuery, response: .json(),
+        failures: .siteList, audit: .changesNothing)
 
-    func respond(to request: Request) async throws -> SettingsListing {
-        let admission = try await access.admit(request, to: .node).verdict().get()
-        guard request.method == .post else {
-            try admission.demand(.operator, "to list the settings of sites", request)
-            return try list(QueryFields(request.query))
-        }
-        try admission.demand(.admin, "to change the settings of sites", request)
-        // Browsers send stored credentials with forms of other sites.
-        guard request.headers["Origin"] == nil else {
-            throw AccessDenial.forbidden(reason: "not allowed from a web page")
-        }
-        let limit = SettingsChange.fileByteLimit * 2
-        let change = try JSONLimits(strings: ["file": limit]).decode(
-            SettingsChange.self, from: request.body.map { Array($0.readableBytesView) } ?? [],
-            keys: .convertFromSnakeCase)
-        let reply = try await apply(change)
-        if reply.changed, !reply.dryRun {
-            let details = reply.changes.map { difference in
-                difference.new.map { "\(difference.key) = \($0.prefix(200))" } ?? "unset \(difference.key)"
-            }
-            let reason = ["config by \(admission.user ?? "an anonymous client")"] + details
-            audit.record(
-                AuditEvent(
-                    .site, change.site ?? change.subject, client: request.client,
-                    reason: reason.joined(separator: "; ")))
-        }
-        return reply
+    package static let change = OperatorRoute<SettingsChange, SettingsListing>(
+        .post, "/api/v1/sites/settings", summary: "changes them",
+        access: .role(.admin, "to change the settings of sites"),
+        request: .json(JSONLimits(strings: ["file": SettingsChange.fileByteLimit * 2])), response: .json(),
+        failures: .siteList, audit: .record(.site, note))
+
+    private static let scopeInQuery = RequestFormat<SettingsChange>(
+        encode: {
+            OutgoingRequest(query: [
+                ("site", $0.site), ("label", $0.label), ("all", $0.all == true ? "true" : nil),
+            ])
+        },
+        decode: { request in
+            var selection = SettingsChange()
+            selection.site = request.query.values("site").first
+            selection.label = request.query.values("label").first
+            selection.all = request.query.values("all").first == "true"
+            return selection
+        })
+
+    private let service: EnrollmentService
+    private let reports: EnrollmentService.Reports
+
+    package static func handlers(_ service: EnrollmentService, reports: @escaping EnrollmentService.Reports)
+        -> [OperatorHandler]
+    {
+        let routes = Self(service: service, reports: reports)
+        return [
+            list.handler { selection, _ in try routes.listing(of: selection) },
+            change.handler { change, _ in try await routes.apply(change) },
+        ]
     }
 
-    private func list(_ query: QueryFields) throws -> SettingsListing {
-        var selection = SettingsChange()
-        selection.site = query.values("site").first
-        selection.label = query.values("label").first
-        selection.all = query.values("all").first == "true"
+    private static func note(_ change: SettingsChange, _ reply: SettingsListing, user: String) -> AuditNote? {
+        guard reply.changed, !reply.dryRun else { return nil }
+        let details = reply.changes.map { difference in
+            difference.new.map { "\(difference.key) = \($0.prefix(200))" } ?? "unset \(difference.key)"
+        }
+        return AuditNote(change.site ?? change.subject, "config", by: user, details: details)
+    }
+
+    private func listing(of selection: SettingsChange) throws -> SettingsListing {
         try service.store.checkReadable()
         return try service.store.read { index in
             let scope = try Self.scope(of: selection, in: index)
@@ -58,15 +65,17 @@ struct SettingsEndpoint {
     }
 
     private func apply(_ change: SettingsChange) async throws -> SettingsListing {
-        let (checker, now) = (SettingsChecker(), EnrollmentService.now)
-        let (restored, isUnrestricted) = (service.restoreTime, service.office.hasUnrestrictedSettings)
+        let checker = SettingsChecker()
+        let now = EnrollmentService.now
+        let restored = service.restoreTime
+        let isUnrestricted = service.office.hasUnrestrictedSettings
         let edit: @Sendable (InventoryIndex) throws -> SettingsEdit = { index in
             try SettingsEdit(
                 change, of: Self.scope(of: change, in: index), in: index, checker: checker,
                 isUnrestricted: isUnrestricted, restored: restored, now: now)
         }
         // Parsing the settings of thousands of sites must not delay joins. This run fills the checker's cache without
-        // the inventory's lock, and the next one reports any error.
+        // the site list's lock, and the next one reports any error.
         await Thread.run { [store = service.store] in _ = try? store.read(edit) }
         var reply = SettingsListing(scope: change.subject, settings: [:], affectedSites: 0)
         var sites: [SiteRecord] = []

@@ -1,10 +1,7 @@
-import Access
 import FleetModel
 import FleetSite
 import Gossip
-import HTTPFront
-import NIOCore
-import PullThrough
+import OperatorAPI
 import Support
 
 /// The body of `POST /api/v1/fleet/recovery`.
@@ -21,7 +18,6 @@ package struct RecoveryRequest: Codable, Sendable {
         package init() {}
     }
 
-    package static let path = "/api/v1/fleet/recovery"
     package static let idLimit = 64
 
     let action: Action
@@ -33,49 +29,25 @@ package struct RecoveryRequest: Codable, Sendable {
     }
 }
 
-/// Lets an administrator open and close recovery, and decide on the changes that sites have returned.
-struct RecoveryResponder: Responder {
-    let fleet: FleetService
-    let audit: any AuditLog
+/// The route with which an administrator opens and closes recovery, and decides on the changes that sites have returned.
+package enum RecoveryRoutes {
+    package static let change = OperatorRoute<RecoveryRequest, RecoveryRequest.Reply>(
+        .post, "/api/v1/fleet/recovery", summary: "opens recovery, or decides on returned changes",
+        access: .role(.admin, "to recover the head office"), webPages: .refused(noStore: false),
+        request: .json(), response: .json(), failures: .siteList,
+        audit: .record(.site) { request, reply, user in
+            // The descriptions of rollouts can be long.
+            let details = reply.decided.map { "\($0.id) \($0.description.prefix(200))" }
+            return AuditNote("recovery", request.action.rawValue, by: user, details: details)
+        })
 
-    func respond(to request: Request) -> Answer {
-        guard request.method == .post else {
-            return .now(.text(.methodNotAllowed, "Method not allowed; use POST.", headers: ["Allow": "POST"]))
-        }
-        return .later {
-            do {
-                let admission = try await fleet.environment.access.admit(request, to: .node).verdict().get()
-                try admission.demand(.admin, "to recover the head office", request)
-                // Browsers send stored credentials with forms of other sites.
-                guard request.headers["Origin"] == nil else {
-                    return .text(.forbidden, "not allowed from a web page")
-                }
-                let body = try JSONLimits().decode(
-                    RecoveryRequest.self, from: request.body.map { Array($0.readableBytesView) } ?? [])
-                let reply = try await perform(body)
-                // The descriptions of rollouts can be long.
-                let details = reply.decided.map { "\($0.id) \($0.description.prefix(200))" }
-                let reason =
-                    ["\(body.action.rawValue) by \(admission.user ?? "an anonymous client")"] + details
-                audit.record(
-                    AuditEvent(
-                        .site, "recovery", client: request.client, reason: reason.joined(separator: "; ")))
-                return .json(Array(try FleetResponder.encoder().encode(reply)))
-            } catch let denial as AccessDenial {
-                return .text(denial.status, denial.reason, headers: denial.headers)
-            } catch let error as DecodingError {
-                return .text(.badRequest, "invalid request: \(error)")
-            } catch let excess as LimitExceeded {
-                return .text(.badRequest, "the request exceeds a limit: \(excess)")
-            } catch let failure as CommandFailure where failure.status == .usage {
-                return .text(.badRequest, failure.message)
-            } catch {
-                return .text(Status(503), "\(error)")
-            }
-        }
+    package static func handlers(_ fleet: FleetService) -> [OperatorHandler] {
+        [change.handler { request, _ in try await perform(request, fleet) }]
     }
 
-    private func perform(_ request: RecoveryRequest) async throws -> RecoveryRequest.Reply {
+    private static func perform(_ request: RecoveryRequest, _ fleet: FleetService) async throws
+        -> RecoveryRequest.Reply
+    {
         let recovery = fleet.office.value.inventory.recovery
         var reply = RecoveryRequest.Reply()
         let ids = request.ids ?? []

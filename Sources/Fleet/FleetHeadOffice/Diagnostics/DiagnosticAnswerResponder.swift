@@ -1,0 +1,45 @@
+import Access
+import FleetModel
+import FleetSite
+import HTTPFront
+import NIOCore
+import Support
+
+/// Takes the answers of sites to diagnostic requests (docs/reference/http.md).
+package struct DiagnosticAnswerResponder: Responder {
+    private let fleet: FleetService
+
+    package static func route(_ fleet: FleetService) -> Router.Route {
+        Router.Route(
+            .exact(DiagnosticRequest.path), about: "POST uploads the answer of a node", Self(fleet: fleet))
+    }
+
+    package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool { method == .post }
+
+    package func respond(to request: Request) -> Answer {
+        guard request.method == .post else {
+            return .now(.text(.methodNotAllowed, "Method not allowed; use POST.", headers: ["Allow": "POST"]))
+        }
+        return .later {
+            do { return try await record(request) } catch { return .text(.serviceUnavailable, "\(error)") }
+        }
+    }
+
+    private func record(_ request: Request) async throws -> Response {
+        let id = QueryFields(request.query).values("id").first ?? ""
+        guard let login = fleet.environment.access.site(of: request) else {
+            return .text(.forbidden, "only an enrolled site may upload an answer")
+        }
+        guard fleet.diagnostics.value.request(id, ofSite: login.site) != nil else {
+            return .text(.notFound, "this site has no such request")
+        }
+        var bytes = request.body.map { Array($0.readableBytesView) } ?? []
+        while bytes.count <= DiagnosticAnswer.byteLimit, let part = try await request.upload?.next() {
+            bytes += part.readableBytesView
+        }
+        guard fleet.diagnostics.update({ $0.record(bytes, for: id, from: login.node) }) else {
+            return .text(.forbidden, "the answer is too large, or the node that was asked has not signed it")
+        }
+        return .text(.ok, "ok")
+    }
+}

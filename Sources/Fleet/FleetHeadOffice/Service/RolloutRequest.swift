@@ -1,0 +1,63 @@
+import FleetModel
+import HTTPFront
+import OperatorAPI
+import Support
+
+/// A request to change a rollout, with the argument that the change needs.
+package struct RolloutRequest<Argument: Sendable>: Sendable {
+    package let name: String
+    package let argument: Argument
+    /// The revision that must be the newest; 0 if the rollout must not exist.
+    package let expectedRevision: Int?
+
+    package init(_ name: String, _ argument: Argument, ifRevision expectedRevision: Int? = nil) {
+        self.name = name
+        self.argument = argument
+        self.expectedRevision = expectedRevision
+    }
+
+    /// Checks the precondition before `argument` reads the body.
+    fileprivate init(_ request: IncomingRequest, argument: () async throws -> Argument) async throws {
+        var expected: Int?
+        if let text = request.query.values("if-revision").first {
+            guard let number = Int(text), number >= 0 else {
+                throw CommandFailure(.usage, "if-revision must be a revision's number or 0")
+            }
+            expected = number
+        }
+        self.init(request.name, try await argument(), ifRevision: expected)
+    }
+
+    fileprivate func outgoing(query: [(String, String?)] = [], body: [UInt8]? = nil) -> OutgoingRequest {
+        OutgoingRequest(
+            name: name, query: query + [("if-revision", expectedRevision?.description)], body: body)
+    }
+}
+
+extension RequestFormat where Input == RolloutRequest<RolloutDraft> {
+    static var draft: Self {
+        Self(
+            uploadLimit: SignedRollout.byteLimit,
+            encode: { $0.outgoing(body: try JSONStyle.snakeCase.encode($0.argument)) },
+            decode: { request in
+                try await Input(request) { try RolloutDraft(parsing: await request.body()) }
+            })
+    }
+}
+
+extension RequestFormat where Input == RolloutRequest<Void> {
+    static var rollout: Self {
+        Self(encode: { $0.outgoing() }, decode: { request in try await Input(request) {} })
+    }
+}
+
+extension RequestFormat where Input == RolloutRequest<Int?> {
+    /// The argument is the number of a revision. Any other text becomes 0, which no revision has.
+    static var revision: Self {
+        Self(
+            encode: { $0.outgoing(query: [("revision", $0.argument?.description)]) },
+            decode: { request in
+                try await Input(request) { request.query.values("revision").first.map { Int($0) ?? 0 } }
+            })
+    }
+}
