@@ -155,7 +155,7 @@ let cache: [Target] = [
         "Workloads",
         [
             "Support", "Upstream", "FeatureSettings", "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOSSL",
-            "ChunkStore", "Prefetch", "OCI", "StatusReport", "Logging", "CLibYAML",
+            "ChunkStore", "Prefetch", "OCI", "StatusReport", "Logging", "CLibYAML", "Problems",
         ], compact),
     library(
         "Vulnerabilities",
@@ -267,7 +267,7 @@ let fleet: [Target] = [
             "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "Routing", "DeltaTransfer", "Prefetch", "Workloads",
             "NodeConfig", "NodeEnvironment", "FleetModel", "FleetPlan", "FleetPack", "Logging", "NIOCore",
-            "StatusReport",
+            "StatusReport", "Problems",
         ], compact),
     library(
         "FleetHeadOffice",
@@ -285,6 +285,7 @@ let fleet: [Target] = [
             "Support", "Bandwidth", "Certificates", "Upstream", "Gossip", "Access", "AutoTLS", "FleetModel",
             "HTTPFront", "NodeConfig",
             "NodeEnvironment", "NodeCluster", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
+            "Problems",
         ], compact),
     library(
         "HeadOfficeChart",
@@ -328,7 +329,7 @@ let node: [Target] = [
         [
             "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access", "Routing",
             "NIOCore", "NIOPosix", "CTOMLParser", "FleetModel", "Certificates", "Sigstore", "ObjectStorage",
-            "FeatureSettings",
+            "FeatureSettings", "Problems",
         ], compact),
     library(
         "NodeEnvironment",
@@ -339,7 +340,8 @@ let node: [Target] = [
             "ProxyFront", "NodeConfig", "Selectors", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
             "FleetModel",
         ], compact),
-    library("ContainerdConfig", ["Support", "Upstream", "Access", "Logging", "NodeConfig"], compact),
+    library(
+        "ContainerdConfig", ["Support", "Upstream", "Access", "Logging", "NodeConfig", "Problems"], compact),
     library("NodeLogging", ["Support", "Problems", "PullThrough", "NodeConfig", "Logging"]),
     library(
         "NodeCluster",
@@ -568,7 +570,9 @@ let testSuites: [Target] = [
             "ServerTesting", "Logging",
         ]),
     tests("InputLimitsTests", ["Support", "FleetModel", "FleetHeadOffice", "NodeConfig", "NodeTestSupport"]),
-    tests("WorkloadsTests", ["Support", "FeatureSettings", "StatusReport", "Workloads", "ServerTesting"]),
+    tests(
+        "WorkloadsTests",
+        ["Support", "FeatureSettings", "StatusReport", "Workloads", "ServerTesting", "Problems"]),
     tests(
         "WarmingTests",
         [
@@ -601,7 +605,10 @@ let testSuites: [Target] = [
     tests("BundlesTests", ["Support", "ChunkStore", "Bundles", "NodeTestSupport"]),
     tests(
         "NodeConfigTests",
-        ["Support", "HTTPFront", "Upstream", "Routing", "FleetModel", "NodeConfig", "NodeTestSupport"]),
+        [
+            "Support", "HTTPFront", "Upstream", "Routing", "FleetModel", "NodeConfig", "NodeTestSupport",
+            "Problems", "Gossip",
+        ]),
     tests(
         "NodeEnvironmentTests",
         ["NodeConfig", "NodeEnvironment", "NodeTestSupport", "OCI", "Support", "Upstream"]),

@@ -1,4 +1,5 @@
 import Gossip
+import Problems
 import Support
 import Testing
 
@@ -16,6 +17,14 @@ import Testing
         let groups = WholeLayers.grouping([reason, reason], after: earlier)
         #expect(groups == [WholeLayers(reason: reason, layers: 2, lasting: isLasting)])
         #expect((groups.first?.problem(in: "till") != nil) == isLasting)
+    }
+
+    @Test func eachLastingReasonHasItsOwnProblem() {
+        let reasons = ["base_unavailable", "busy", "failed", "no_memory", "no_space", "unknown_encoder"]
+        var progress = RolloutProgress(.complete)
+        progress.wholeLayers = WholeLayers.grouping(reasons, after: reasons)
+        let texts = progress.otherProblems(of: "till").map(\.text)
+        #expect(texts == reasons.map { "rollout till gets whole layers instead of deltas (\($0))" })
     }
 
     @Test func aReportHasTheReasonsOfEachRollout() throws {

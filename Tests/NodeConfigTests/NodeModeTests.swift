@@ -1,3 +1,5 @@
+import Gossip
+import Problems
 import Testing
 
 @testable import NodeConfig
@@ -106,8 +108,34 @@ struct NodeModeTests {
     @Test(arguments: misfits)
     func remediesDoNotNameAnotherMode(site: NodeMode.Site, text: String, words: [String]) throws {
         let cluster = try site.parse(text, Self.pod).configuration.mode.cluster
-        for remedy in [cluster.admissionRemedy, cluster.cloneRemedy, cluster.rotationRemedy] {
-            #expect(words.filter { remedy.contains($0) } == [], "\(remedy)")
+        let remedies = [
+            cluster.admissionRemedy, cluster.cloneRemedy, cluster.rotationRemedy, cluster.trustRemedy,
+            cluster.discoveryRemedy, cluster.remedy(granting: "private", to: "NODE"),
+        ]
+        for remedy in remedies { #expect(words.filter { remedy.contains($0) } == [], "\(remedy)") }
+    }
+
+    @Test func anEnrolledNodeAdvisesNoOtherKindOfCluster() throws {
+        let cluster = try NodeMode.Site.shop.parse().configuration.mode.cluster
+        let excluded = try NodeMode.Site.shop.parse("cluster.revocation_max_age = \"1d\"").configuration.mode
+        let refusal = cluster.correctingAdvice(in: "the peer rejected this node: \(TrustError.notListed)")
+        #expect(refusal.hasPrefix("the peer rejected this node: its key is not in the member list"))
+        for advice in [
+            refusal, cluster.discoveryRemedy, cluster.remoteMemberRemedy, excluded.standaloneRemedy,
+        ] {
+            for words in ["cluster.member", "cluster.seeds", "edgenode cluster"] {
+                #expect(!advice.contains(words), "\(advice)")
+            }
         }
+    }
+
+    @Test func aMemberListKeepsTheAdviceOfARefusal() throws {
+        let cluster = try NodeMode.Site.absent.parse(TestKeys.memberList).configuration.mode.cluster
+        #expect(cluster.correctingAdvice(in: "\(TrustError.notListed)").contains("[[cluster.member]]"))
+    }
+
+    @Test func aCorruptEnrollmentIsAProblem() throws {
+        let problems = try NodeMode.Site.damaged.parse().configuration.siteProblems
+        #expect(problems.map(\.code) == ["enrollment_corrupt"])
     }
 }

@@ -1,4 +1,5 @@
 import FleetModel
+import Problems
 import Testing
 
 @testable import NodeConfig
@@ -110,7 +111,7 @@ struct SettingScopeTests {
             rules(try parse(Self.git)) == ["go/corp.example/shop public", "oci/site,go/corp.example private"])
         let hosting = try parse("registry.hosted = [{name = \"site\"}]")
         #expect(rules(hosting) == ["go/corp.example private"])
-        #expect(hosting.siteConflicts.contains { $0.contains("own registry site") })
+        #expect(hosting.siteConflicts.contains { $0.text.contains("own registry site") })
     }
 
     @Test(arguments: [registry, git, "registry.docker_config = \"/config.json\""])

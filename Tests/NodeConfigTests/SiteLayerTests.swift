@@ -1,3 +1,4 @@
+import Problems
 import Testing
 
 @testable import NodeConfig
@@ -83,7 +84,7 @@ struct SiteLayerTests {
     ])
     func namesConflicts(text: String, expected: String) throws {
         let conflicts = try NodeMode.Site.shop.parse(text).configuration.siteConflicts
-        #expect(conflicts.contains { $0.contains(expected) }, "\(conflicts)")
+        #expect(conflicts.contains { $0.text.contains(expected) }, "\(conflicts)")
     }
 
     private static let mistakes: [(String, [String: String], String)] = [

@@ -1,5 +1,6 @@
 import FeatureSettings
 import Foundation
+import Problems
 import ServerTesting
 import StatusReport
 import Testing
@@ -17,7 +18,8 @@ private struct Keeper {
     var failing: Set<String> = []
 
     var pins: Set<String> { Set(plan.holds.entries.keys) }
-    var status: NodeStatus.Keep { plan.status(otherProblems: []) { _ in false } }
+    var status: NodeStatus.Keep { plan.status }
+    var problems: [Problem] { plan.problems { _ in false } }
 
     init(retention: Int = 1000, interval: Int = 600, pauseImage: KeepPlan.PauseImage = .unknown) {
         var settings = KeepSettings()
@@ -41,7 +43,8 @@ private struct Keeper {
             let pin = targets[name] ?? name
             plan.holds.add(pin, tags: ["oci/\(name)"], for: name, at: time)
             if !failing.contains(name) { plan.holds.complete([pin], for: name) }
-            plan.finish(name, failure: failing.contains(name) ? "timeout" : nil, at: instant)
+            let failure = Problem(.keepImageMissing, subject: name, ["reason": "timeout"])
+            plan.finish(name, failure: failing.contains(name) ? failure : nil, at: instant)
         }
         plan.holds = plan.remainingHolds(at: time)
         return due
@@ -125,11 +128,12 @@ struct KeepPlanTests {
         keeper.round(["a"])
         try keeper.restart()
         var cluster = Self.cluster()
-        if cause == "failed list" { cluster.failures["api/v1/pods"] = "refused" }
+        if cause == "failed list" { cluster.failures["api/v1/pods"] = Problem(.keepClusterForbidden) }
         if cause == "pending list" { cluster.objects["api/v1/pods"] = nil }
         for _ in 0..<3 { keeper.round(cause == "sources" ? nil : [], cluster: cluster, after: 5000) }
         #expect(keeper.pins == ["a", "unused"] && keeper.status.inUse == nil)
-        #expect(keeper.status.problem == ["sources": "unreadable", "failed list": "refused"][cause])
+        let codes = ["sources": ["keep_list_unreadable"], "failed list": ["keep_cluster_forbidden"]]
+        #expect(keeper.problems.map(\.code) == codes[cause, default: []])
         keeper.round([], cluster: Self.cluster())
         #expect(keeper.pins == ["a"] && keeper.status.inUse == 0)
     }
@@ -207,23 +211,31 @@ struct KeepPlanTests {
         keeper.failing = ["localhost/a", "localhost/a@1", "dev", "till", "kiosk"]
         keeper.round(["ok"], cluster: Self.cluster(pods: imported + [Usage(images: ["till", "kiosk"])]))
         let problems = ["kiosk", "till"].map { "\($0) is in use but not stored: timeout" }
-        #expect(keeper.status == NodeStatus.Keep(inUse: 3, stored: 1, problems: problems, imported: 2))
+        #expect(keeper.status == NodeStatus.Keep(inUse: 3, stored: 1, problems: [], imported: 2))
+        #expect(keeper.problems.map(\.text) == problems)
         keeper.plan.apply(keeper.plan.settings)
         keeper.round(["ok"], cluster: Self.cluster(pods: imported))
         #expect(keeper.status == NodeStatus.Keep(inUse: 1, stored: 1, problems: [], imported: 3))
+        #expect(keeper.problems.isEmpty)
         #expect(keeper.round(["ok"], cluster: Self.cluster(pods: imported), after: 599).isEmpty)
     }
 
-    @Test(arguments: [
-        (["a", "b"], "a is in use but no longer exists upstream (one of 2 such tags)"),
-        (["b"], "b is in use but no longer exists upstream"),
-    ])
-    func reportsDeletedTagsThatAreInUse(listed: [String], start: String) {
+    @Test func countsTheImagesBeyondTheLimit() {
+        var keeper = Keeper()
+        let names = (0..<KeepPlan.imageProblemLimit + 5).map { "image\($0)" }
+        keeper.failing = Set(names)
+        keeper.round(names)
+        #expect(keeper.problems.count == KeepPlan.imageProblemLimit + 1)
+        #expect(keeper.problems.last?.text == "the list of problems omits 5 images in use")
+    }
+
+    @Test(arguments: [["a", "b"], ["b"]])
+    func reportsDeletedTagsThatAreInUse(listed: [String]) {
         var keeper = Keeper()
         keeper.round(["a", "b"])
         keeper.round(listed)
-        let warning = start + ", so the cached image is served; push it again or deploy another tag"
-        #expect(keeper.plan.status(otherProblems: ["secret"]) { _ in true }.problems == ["secret", warning])
+        let problems = keeper.plan.problems { _ in true }
+        #expect(problems == listed.map { Problem(.keepTagDeleted, subject: $0) })
     }
 
     // MARK: pause images
@@ -240,7 +252,7 @@ struct KeepPlanTests {
         var keeper = Keeper(pauseImage: runtime)
         keeper.round(listed, cluster: Self.cluster(nodes: [Self.truncated]))
         #expect(keeper.pins == pins)
-        #expect(keeper.status.problem?.hasSuffix("add it to keep.images") ?? false == pins.isEmpty)
+        #expect(keeper.problems.map(\.code) == (pins.isEmpty ? ["keep_pause_image_unknown"] : []))
     }
 
     @Test(arguments: [false, true])
@@ -252,7 +264,7 @@ struct KeepPlanTests {
         for _ in 0..<3 {
             keeper.round([], cluster: Self.cluster(nodes: [Self.truncated, upgraded]), after: 5000)
         }
-        #expect(keeper.pins == ["pause:1", "pause:2"] && keeper.status.problem == nil)
+        #expect(keeper.pins == ["pause:1", "pause:2"] && keeper.problems.isEmpty)
         for _ in 0..<2 { keeper.round([], cluster: Self.cluster(nodes: [upgraded, upgraded]), after: 5000) }
         #expect(keeper.pins == ["pause:2"])
     }
@@ -288,5 +300,6 @@ struct KeepPlanTests {
         #expect(
             keeper.status
                 == NodeStatus.Keep(inUse: listed.count, stored: listed.count, problems: [], imported: 0))
+        #expect(keeper.problems.isEmpty, "seed \(seed)")
     }
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import Problems
 import Selectors
 import Support
 import Upstream
@@ -58,7 +59,7 @@ struct ConfigCommand: ParsableCommand {
                 throw CommandFailure(first.status, mistakes.map(\.message).joined(separator: "\n"))
             }
             let hosting = configuration.hostingWarnings(as: configuration.storedMembership)
-            let membership = configuration.membershipNotice.map { ["\($0)"] } ?? []
+            let membership = configuration.membershipProblem.map { ["\($0)"] } ?? []
             for warning in configuration.unknownNameWarnings + hosting.map(\.description) + membership {
                 Terminal.printError("edgenode: warning: \(warning)")
             }

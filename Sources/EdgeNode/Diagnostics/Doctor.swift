@@ -141,7 +141,7 @@ struct Doctor: Sendable {
         // A rejection shows that the network path works, so skip the connectivity findings.
         if connectivityProbes.isEmpty, !refusals.isEmpty { return findings + refusals }
         findings += refusals
-        findings += ClusterChecks.findings(connectivityProbes, isEnrolled: saved.mode.isEnrolled)
+        findings += ClusterChecks.findings(connectivityProbes, in: mode)
         findings += await cluster.seeds(except: Set(connectivityProbes.map(\.address)))
         return findings
     }

@@ -11,6 +11,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import Prefetch
+import Problems
 import PullThrough
 import Replication
 import SiteClients
@@ -24,22 +25,20 @@ import Workloads
 struct FleetComponents: Sendable {
     let service: FleetService
     private let parts: FleetParts
-    private let enrollmentProblem: String?
 
     /// Blocks.
     init(
         _ serving: ServingComponents, over persistent: PersistentComponents, key: NodeKey,
         records: SiteRecords
     ) {
-        let (folder, logger) = (
-            DataDirectory(serving.configuration.node.dataDirectory), persistent.output.logger("fleet")
-        )
+        let folder = DataDirectory(serving.configuration.node.dataDirectory)
+        let logger = persistent.output.logger("fleet")
         persistent.contentPolicy.connect(Self.prefetcher(serving, persistent))
         let pins = ManagedPins(persistent.store, file: folder.managedPins, logger: logger) {
             [content = persistent.hosting.content] names, owner in
             try await content.setUses(names, by: owner)
         }
-        enrollmentProblem = serving.configuration.enrollmentFailure?.description
+        Self.reportEnrollment(of: serving.configuration, persistent)
         let keeper = ImageKeeper(pins: pins, file: folder.keptImages, pauseImage: .unknown, logger: logger)
         let clients = ClientMonitor(
             directory: folder.fleet, serving.configuration, access: serving.clients.accessControls.access,
@@ -62,6 +61,13 @@ struct FleetComponents: Sendable {
     func configure(_ serving: ServingComponents, _ persistent: PersistentComponents) {
         clients.configure(serving.configuration, access: serving.clients.accessControls.access)
         service.configure(Self.environment(serving, parts), Self.office(serving, persistent))
+        Self.reportEnrollment(of: serving.configuration, persistent)
+    }
+
+    private static func reportEnrollment(
+        of configuration: NodeConfiguration, _ persistent: PersistentComponents
+    ) {
+        persistent.output.logger("node").problems.set(configuration.siteProblems, for: .site("enrollment"))
     }
 
     private static func prefetcher(_ serving: ServingComponents, _ persistent: PersistentComponents)
@@ -146,21 +152,14 @@ struct FleetComponents: Sendable {
     }
 
     /// Adds this node's rollouts and kept images to its status.
-    func complete(_ status: inout NodeStatus, joinProblems: [String]) async {
-        let ofSite = parts.persistent.profiles.removals.problems.value + joinProblems
-        let (rollouts, problems) = (
-            await service.site.progress,
-            await service.problems + ofSite
-                + [enrollmentProblem, parts.persistent.profiles.problem.value].compactMap(\.self)
-                + [parts.persistent.settings.problem.value].compactMap(\.self)
-        )
+    func complete(_ status: inout NodeStatus) async {
+        let rollouts = await service.site.progress
+        let problems =
+            await service.problems + [parts.persistent.profiles.problem.value].compactMap(\.self)
+            + [parts.persistent.settings.problem.value].compactMap(\.self)
         let (failedPulls, recovery) = (clients.failedPulls, service.recoveryNotice)
         if !rollouts.isEmpty || !problems.isEmpty || failedPulls?.isEmpty == false || recovery != nil {
-            let lostDeltas = rollouts.sorted { $0.key < $1.key }.flatMap { name, progress in
-                (progress.wholeLayers ?? []).compactMap { $0.problem(in: name) }
-            }
-            status.site = NodeStatus.Site(
-                name: service.site.name, rollouts: rollouts, problems: problems + lostDeltas)
+            status.site = NodeStatus.Site(name: service.site.name, rollouts: rollouts, problems: problems)
             status.site?.failedPulls = failedPulls
             status.site?.recovery = recovery
         }

@@ -113,8 +113,7 @@ package final class Node: Sendable {
         let settings = settings ?? SettingsUpdater(logger: logger)
         configuration = addingSettings(of: settings, records, to: configuration, output: output)
         repair.installSiteFiles(for: &configuration)
-        if case .corrupt(let failure) = configuration.mode.site { logger.error("\(failure)") }
-        for conflict in configuration.siteConflicts { logger.warning("\(conflict)") }
+        ContainerdCheck.watch(output.logger("containerd"))
         let marks = ConfigurationReloader.marks(of: configuration)
         let secrets = try NodeSecrets.read(for: configuration)
         let bandwidth = BandwidthLimiter(configuration.bandwidth.rates)
@@ -147,7 +146,6 @@ package final class Node: Sendable {
                     configuration, key: key, isInCluster: cluster != nil, hasStartupError: trouble != nil,
                     logger: output.logger("cluster")),
                 settings: settings)
-            parts.status.follows(restarts)
             parts.persistent.diagnostics.connect(
                 NodeDiagnostics.Source(
                     log: output.recent, file: file, reading: reading,

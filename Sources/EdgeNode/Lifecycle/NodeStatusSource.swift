@@ -1,4 +1,3 @@
-import ContainerdConfig
 import HTTPFront
 import HeadOfficeChart
 import Hosting
@@ -31,7 +30,6 @@ final class NodeStatusSource: StatusSource {
     private let name: String?
     private let start = ContinuousClock.now
     private let isStopping = Watched(false)
-    private let restarts = Mutex<RestartWatcher?>(nil)
     private let warming = Mutex<ScheduledWarming?>(nil)
     private let plainClients = Mutex<PlainClients?>(nil)
 
@@ -81,8 +79,6 @@ final class NodeStatusSource: StatusSource {
     /// Sets the warming schedule to report on.
     func follows(_ schedule: ScheduledWarming) { warming.withLock { $0 = schedule } }
 
-    func follows(_ watcher: RestartWatcher) { restarts.withLock { $0 = watcher } }
-
     func follows(_ clients: PlainClients) { plainClients.withLock { $0 = clients } }
 
     func alarmsSeen(until time: String) { registry.acknowledge(until: time) }
@@ -104,7 +100,11 @@ final class NodeStatusSource: StatusSource {
     /// This is the last step, because collecting the other parts can start or end a problem.
     private func addingProblems(to status: NodeStatus) async -> NodeStatus {
         var status = status
-        status.setProblems(from: await registry.snapshot(), siteName: fleet.service.site.name)
+        let snapshot = await registry.snapshot()
+        let checks = [ContainerdCheck.check(in: snapshot), MembershipWatcher.check(in: snapshot)].compactMap(
+            \.self)
+        if !checks.isEmpty { status.checks = (status.checks ?? []) + checks }
+        status.setProblems(from: snapshot, siteName: fleet.service.site.name)
         return status
     }
 
@@ -114,24 +114,11 @@ final class NodeStatusSource: StatusSource {
         status.name = name
         status.store = await store.status() ?? NodeStatus.Store()
         let checks = upstreams.withLock { $0 }.checks()
-        let others = await [
-            store.guaranteeCheck(), hostedSpace.check(), containerdCheck(), HeadOfficeReport.check(),
-            restarts.withLock { $0 }?.membership.check,
-        ].compactMap(\.self)
+        let others = await [store.guaranteeCheck(), hostedSpace.check(), HeadOfficeReport.check()].compactMap(
+            \.self)
         if !checks.isEmpty || !others.isEmpty { status.checks = checks + others }
-        await fleet.complete(&status, joinProblems: restarts.withLock { $0 }?.problems ?? [])
+        await fleet.complete(&status)
         return status
-    }
-
-    /// Returns nil unless the node's pod configures containerd.
-    private func containerdCheck() async -> NodeStatus.Check? {
-        guard let path = ContainerdReport.path else { return nil }
-        return try? await StateFile.onThread {
-            let problem = ContainerdReport.currentProblem(in: path).map { "containerd: \($0)" }
-            let state = problem?.hasPrefix("containerd: unknown") == true ? "unknown" : "not fully configured"
-            let summary = problem == nil ? "configured to pull through edgenode" : state
-            return NodeStatus.Check(name: "containerd", summary: summary, problem: problem)
-        }
     }
 
     private func details(hosting: HostedHealthMonitor.Report) async -> NodeStatus {

@@ -23,9 +23,6 @@ struct RestartWatcher: Sendable {
     let membership: MembershipWatcher
     let settings: SettingsUpdater
 
-    /// The failures that keep the node out of its site or cluster.
-    var problems: [String] { [enrollment.problem.value, kubernetes?.problem.value].compactMap(\.self) }
-
     /// Returns nil if the task is cancelled.
     func next(reading: @escaping @Sendable () throws -> NodeConfiguration) async -> Reason? {
         await withTaskGroup(of: Reason?.self) { group in

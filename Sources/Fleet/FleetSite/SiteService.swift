@@ -2,11 +2,14 @@ import FleetModel
 import FleetPlan
 import Gossip
 import Logging
+import Problems
 import Support
 import Upstream
 
 /// A node's work as a site: it reports to its uplinks, and installs the rollouts that they offer.
 package final class SiteService: Sendable {
+    private static let settingsSource = ProblemSource.node("settings of rollouts")
+
     package let environment: Watched<FleetEnvironment>
     package let library: RolloutLibrary
     private let node: NodeID
@@ -31,6 +34,7 @@ package final class SiteService: Sendable {
         agent = SiteAgent(library, records, environment, logger: logger)
         let runs = RunLedger(directory: directory, records: records)
         reporter = Reporter(library, agent: agent, runs: runs, table: table, environment, logger: logger)
+        watchRollouts()
     }
 
     package var claimResponder: ClaimResponder { ClaimResponder(records) }
@@ -68,12 +72,14 @@ package final class SiteService: Sendable {
             let settings = records.settings
             do {
                 try await apply(try settings.layer())
+                logger.problems.set(nil, for: Self.settingsSource)
                 records.appliedSettings.update { $0 = settings }
                 try await records.records.wait { _ in records.settings != settings }
                 return .zero
             } catch {
                 if Task.isCancelled { return nil }
-                logger.critical("failed to apply the settings of a rollout; retrying in a minute: \(error)")
+                logger.problems.set(
+                    Problem(.rolloutSettingsFailed, ["reason": "\(error)"]), for: Self.settingsSource)
                 return .seconds(60)
             }
         }
@@ -132,20 +138,27 @@ package final class SiteService: Sendable {
         }
     }
 
+    private func watchRollouts() {
+        // `site.problems` does not repeat failed rollouts.
+        logger.problems.watch(.node("rollouts")) { [weak self] in
+            await self?.progress.compactMap { name, progress in progress.failure(of: name) } ?? []
+        }
+        logger.problems.watch(.site("rollouts")) { [weak self] in
+            await self?.progress.flatMap { name, progress in progress.otherProblems(of: name) } ?? []
+        }
+        logger.problems.watch(.site("time zone")) { [weak self] in
+            guard let zone = self?.environment.value.timeZone, FleetClock.rules(of: zone) == nil else {
+                return []
+            }
+            return [Problem(.timeZoneUnknown, subject: zone)]
+        }
+    }
+
     /// The problems of this node as a site, apart from failed rollouts.
     package var problems: [String] {
         get async {
-            var problems = parentContacts.compactMap { parent, contact in
+            let problems = parentContacts.compactMap { parent, contact in
                 contact.refusal.map { "the parent \(parent.name) refuses this node's reports: \($0)" }
-            }
-            if let zone = environment.value.timeZone, FleetClock.rules(of: zone) == nil {
-                problems.append(
-                    "windows stay closed, because this machine does not know the time zone \(zone); install tzdata"
-                )
-            }
-            for (name, entry) in await reporter.entries {
-                guard let failure = entry.progress.earlierRunFailure else { continue }
-                problems.append("rollout \(name): \(failure)")
             }
             let unrelayed = table.value.rows.isEmpty ? [:] : await reporter.rejectionReasons
             return problems + unrelayed.map { "rollout \($0) is not passed on to this node's sites: \($1)" }

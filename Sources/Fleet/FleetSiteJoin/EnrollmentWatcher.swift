@@ -3,12 +3,14 @@ import Gossip
 import Logging
 import NodeConfig
 import NodeEnvironment
+import Problems
 import Support
 
 /// Tells a running node when it has joined a site. A reload cannot change its key, listeners or cluster.
 package struct EnrollmentWatcher: Sendable {
-    /// Why the node has not joined with the site token in `cluster.join_token_file`.
-    package let problem = Watched<String?>(nil)
+    private static let joinSource = ProblemSource.site("join")
+    private static let restartSource = ProblemSource.node("restart after a join")
+
     private let started: NodeConfiguration
     private let logger: Logger
     private let clock: any MonotonicClock
@@ -32,10 +34,13 @@ package struct EnrollmentWatcher: Sendable {
             hasJoined.update { $0 = false }
             do {
                 let next = try await StateFile.onThread { isEnrolledAnew ? try reading() : nil }
+                logger.problems.set(nil, for: Self.restartSource)
                 if case .enrolled? = next?.mode.site { return next }
                 delay = .seconds(2)
             } catch {
-                logger.error("the node has joined a site, but its configuration is invalid: \(error)")
+                if Task.isCancelled { break }
+                logger.problems.set(
+                    Problem(.siteConfigurationInvalid, ["reason": "\(error)"]), for: Self.restartSource)
                 delay = .seconds(30)
             }
         }
@@ -63,7 +68,7 @@ package struct EnrollmentWatcher: Sendable {
                 try NodeSecrets.joinToken(in: file)
             }
             guard let text, PastedToken.contains(SiteToken.prefix, in: text) else {
-                problem.update { $0 = nil }
+                logger.problems.set(nil, for: Self.joinSource)
                 return .seconds(2)
             }
             do {
@@ -71,12 +76,13 @@ package struct EnrollmentWatcher: Sendable {
                     try SiteEnroller(try SiteToken(parsing: text), configuration: try reading())
                 }
                 _ = try await enroller.enroll()
+                logger.problems.set(nil, for: Self.joinSource)
                 hasJoined.update { $0 = true }
                 return nil
             } catch {
-                let failure = "failed to join the site; retrying: \(error)"
-                if failure != problem.value, !Task.isCancelled { logger.error("\(failure)") }
-                problem.update { $0 = failure }
+                if Task.isCancelled { return nil }
+                logger.problems.set(
+                    Problem(.siteJoinFailed, subject: file, ["reason": "\(error)"]), for: Self.joinSource)
                 return backoff.next()
             }
         }

@@ -2,10 +2,13 @@ import Certificates
 import Logging
 import NodeConfig
 import NodeEnvironment
+import Problems
 import Support
 
 /// Repairs the node's identity and the files that are derived from it, at startup and while the node runs.
 package struct IdentityRepair: Sendable {
+    private static let source = ProblemSource.node("site files")
+
     private let folder: DataDirectory
     private let logger: Logger
     /// Whether the site's files could not be updated at startup.
@@ -25,7 +28,7 @@ package struct IdentityRepair: Sendable {
     /// a damaged CA file, as if its link were down. Blocks.
     package mutating func installSiteFiles(for configuration: inout NodeConfiguration) {
         do { try configuration.installSiteFiles() } catch {
-            logger.error("failed to update the site's certificate and credentials: \(error)")
+            logger.problems.set(Problem(.siteFilesUnsaved, ["reason": "\(error)"]), for: Self.source)
             isIncomplete = true
             let file = SiteEnrollment.Files(dataDirectory: folder.path).authority
             if Certificate.all(pem: (try? TextFile(file).text) ?? "").isEmpty {
@@ -45,6 +48,7 @@ package struct IdentityRepair: Sendable {
                     try await StateFile.onThread { try configuration().installSiteFiles() }
                     try await reload()
                 } catch { return .seconds(30) }
+                logger.problems.set(nil, for: Self.source)
                 return nil
             }
         }

@@ -3,6 +3,7 @@ import Gossip
 import Logging
 import NodeConfig
 import NodeEnvironment
+import Problems
 import Support
 
 /// Keeps clients away from removed nodes (Sources/Fleet/enrollment.md, "Removed nodes"). On a removed node, it records the
@@ -12,7 +13,7 @@ package struct RemovalWatcher: Sendable {
     private struct Probe {
         var due = ContinuousClock.now
         var unanswered = 0
-        var problem: String?
+        var problem: Problem?
     }
 
     /// How long a pull from a removed node is reported.
@@ -21,7 +22,6 @@ package struct RemovalWatcher: Sendable {
     private let notified = Watched(false)
     private let notifiers = Watched<[String]>([])
     private let lastPull = Watched<ContinuousClock.Instant?>(nil)
-    package let problems = Watched<[String]>([])
 
     package init() {}
 
@@ -56,7 +56,8 @@ package struct RemovalWatcher: Sendable {
         reload: @Sendable () async throws -> Void
     ) async {
         guard case .enrolled = configuration().mode.site else { return }
-        var (probes, counted) = ([String: Probe](), 0)
+        var probes: [String: Probe] = [:]
+        var counted = 0
         await PeriodicTask.run {
             let current = configuration()
             guard let enrollment = current.enrollment else { return .seconds(1) }
@@ -65,32 +66,27 @@ package struct RemovalWatcher: Sendable {
             guard isSaved || isNotified else {
                 lastPull.update { $0 = nil }
                 probes = await probe(after: probes, current, enrollment)
-                report(probes.values.compactMap(\.problem).sorted(), logger)
+                report(probes.values.compactMap(\.problem), logger)
                 return .seconds(1)
             }
             if hasNewPulls, isSaved { lastPull.update { $0 = .now } }
-            let problem =
-                "\(SiteProfile.removalNotice), and its clients leave it once another node answers; "
-                + "switch it off, or run edgenode join with a new token"
             do {
                 if !isSaved {
                     try await StateFile.onThread { try Self.saveRemoval(of: enrollment, current) }
                     try await reload()
                 }
                 notified.update { $0 = false }
-                report([problem], logger)
+                report([Problem(.nodeRemoved)], logger)
                 return .seconds(1)
             } catch {
-                report([problem, "failed to save that this node was removed: \(error)"], logger)
+                report([Problem(.nodeRemoved), Problem(.nodeRemovalUnsaved, ["reason": "\(error)"])], logger)
                 return .seconds(10)
             }
         }
     }
 
-    private func report(_ found: [String], _ logger: Logger) {
-        guard !Task.isCancelled else { return }
-        for problem in found where !problems.value.contains(problem) { logger.warning("\(problem)") }
-        problems.update { $0 = found }
+    private func report(_ problems: [Problem], _ logger: Logger) {
+        if !Task.isCancelled { logger.problems.set(problems, for: .site("removal")) }
     }
 
     /// Adds the node to the removed nodes of its own profile. The next profile from the head office undoes that. Blocks.

@@ -3,12 +3,13 @@ import FleetModel
 import NIOCore
 import NIOPosix
 import NIOSSL
+import Problems
 import Support
 
 /// A removed node that still answers at its last address.
 struct RemovedMachine {
-    /// Why the site's clients may still use the machine, with the remedy.
-    let problem: String?
+    /// Why the site's clients may still use the machine.
+    let problem: Problem?
 
     /// Notifies the machine of its removal, and reads its refresh data. Fails if nothing answers, or another node does.
     ///
@@ -42,12 +43,12 @@ struct RemovedMachine {
         guard lines.first == "edgenode-refresh 1",
             lines.allSatisfy({ !$0.hasPrefix("id ") || $0 == "id \(id)" })
         else { return nil }
-        let subject = "the removed node \(node.name) at \(host)"
-        let remedy = "switch it off, and run the clients' command on the clients that have no relay"
         if !lines.contains("removed \(id)") {
-            problem = "\(subject) is still running and may serve clients an earlier release; \(remedy)"
+            problem = Problem(.removedNodeRunning, subject: host, ["name": node.name])
+        } else if lines.contains("served") {
+            problem = Problem(.removedNodeServing, subject: host, ["name": node.name])
         } else {
-            problem = lines.contains("served") ? "\(subject) still serves clients; \(remedy)" : nil
+            problem = nil
         }
     }
 }

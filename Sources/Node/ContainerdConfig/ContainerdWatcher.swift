@@ -1,4 +1,5 @@
 import Glibc
+import Problems
 import Support
 
 /// The chart's sidecar: it keeps the mirrors in containerd's files and reports to the node (Sources/Node/kubernetes.md#the-sidecar).
@@ -91,12 +92,12 @@ package final class ContainerdWatcher {
             report.hidesSandboxImage = config.isManagedByK0s && config.sandboxImage == nil
             logins = HostLogins(
                 config, hostsDirectory: hosts.path, mirrors: settings.mirrors, previous: logins)
-            report.problems += repair(config)
+            report.add(repair(config))
         } catch {
             logins = HostLogins()
-            report.problems.append("cannot tell whether config_path is set: \(error)")
+            report.add([error])
         }
-        report.problems += shareHosts() + shareLogins()
+        report.add(shareHosts() + shareLogins())
         report.isInService = isInService
         publish(report)
     }
@@ -113,8 +114,7 @@ package final class ContainerdWatcher {
         return failures
     }
 
-    /// Returns the problems.
-    private func repair(_ original: DaemonConfig) -> [String] {
+    private func repair(_ original: DaemonConfig) -> [Problem] {
         var config = original
         let certificates: [UInt8]?
         do {
@@ -127,16 +127,18 @@ package final class ContainerdWatcher {
                 config = try DaemonConfig(directory: settings.configDirectory)
             }
         } catch {
-            return ["\(error)"]
+            return [error as? Problem ?? Problem(.containerdSetupFailed, ["reason": "\(error)"])]
         }
         var obstacle = config.problem(using: hosts.path)
         if !isInService, obstacle == nil, dropIn.isPending(config) {
-            obstacle = "k0s has not applied the config_path in \(dropIn.path) yet; if this lasts, restart k0s"
+            obstacle = Problem(.containerdPathPending, subject: dropIn.path)
         }
         let docker = HostsDirectory.dockerDirectory
         if config.hostsDirectories.contains(docker), docker != hosts.path, !HostFiles.exists(docker) {
             // The certificates in it would be hidden, or dropped from the files that list them.
-            return [obstacle ?? "config_path in \(config.path) lists \(docker); \(HostFiles.mountAdvice)"]
+            return [
+                obstacle ?? Problem(.containerdPathUnmounted, subject: config.path, ["directory": docker])
+            ]
         }
         if let obstacle, !isInService { return [obstacle] }
         // Takes the lock even if nothing has to change, so that a later sidecar waits for this one.
@@ -150,19 +152,15 @@ package final class ContainerdWatcher {
     private func willWrite(_ file: String) throws {
         guard lock.acquire() else {
             hasPostponedWork = true
-            throw CommandFailure(.unavailable, "another edgenode pod still manages \(hosts.path)")
+            throw Problem(.containerdManagedElsewhere, subject: hosts.path)
         }
         guard limiter.admit(file, at: .now) else {
             hasPostponedWork = true
-            throw CommandFailure(
-                .unavailable,
-                "the file needs repair again and again, so it is repaired only once a minute; "
-                    + "make sure that it is writable, and stop the program that rewrites it")
+            throw Problem(.containerdFileRewritten, subject: file)
         }
     }
 
-    /// Returns the problems.
-    private func shareHosts() -> [String] {
+    private func shareHosts() -> [Problem] {
         guard HostFiles.exists(hosts.path) else { return [] }
         do {
             let copy = try HostsCopy(of: hosts.path, mirrors: settings.mirrors)
@@ -170,14 +168,13 @@ package final class ContainerdWatcher {
             try copy.write(to: settings.sharedDirectory + "/hosts")
             return copy.problems
         } catch {
-            return ["cannot pass containerd's registry settings to the node: \(error)"]
+            return [Problem(.containerdSettingsUnshared, ["reason": "\(error)"])]
         }
     }
 
-    /// Returns the problems.
-    private func shareLogins() -> [String] {
+    private func shareLogins() -> [Problem] {
         do { try LoginsFile(directory: settings.sharedDirectory).write(logins.all) } catch {
-            return ["cannot pass containerd's logins to the node: \(error)"]
+            return [Problem(.containerdLoginsUnshared, ["reason": "\(error)"])]
         }
         return logins.problems
     }

@@ -1,5 +1,6 @@
 import Glibc
 import NodeConfig
+import Problems
 import Support
 
 /// The image settings of containerd's CRI plugin, from its configuration file and the files that it imports.
@@ -31,8 +32,8 @@ struct DaemonConfig {
         return candidates.first(where: HostFiles.exists) ?? candidates[0]
     }
 
-    /// - Throws: `CommandFailure`, with a remedy, if a file is missing, unreadable or not TOML.
-    init(directory: String) throws {
+    /// - Throws: if a file is missing, unreadable or not TOML.
+    init(directory: String) throws(Problem) {
         path = Self.file(in: directory)
         var pending = [path]
         var seen = Set<String>()
@@ -40,7 +41,8 @@ struct DaemonConfig {
             let file = pending.removeFirst()
             guard seen.insert(HostFiles.resolved(file)).inserted else { continue }
             guard seen.count <= Self.fileLimit else {
-                throw CommandFailure(.badData, "\(path) imports more than \(Self.fileLimit) files")
+                let reason = "it imports more than \(Self.fileLimit) files"
+                throw Problem(.containerdConfigInvalid, subject: path, ["reason": reason])
             }
             let root = try load(file)
             files.append(file)
@@ -53,58 +55,49 @@ struct DaemonConfig {
         }
     }
 
-    private mutating func load(_ file: String) throws -> [String: TOMLNode] {
+    private mutating func load(_ file: String) throws(Problem) -> [String: TOMLNode] {
         let root: TOMLNode?
         do {
             let bytes = try HostFiles.read(file)
             if file == path { isManagedByK0s = bytes.map(K0sDropIn.isManaged) ?? false }
             root = try bytes.map(TOMLNode.init(bytes:))
         } catch {
-            throw CommandFailure(.badData, "\(file): \(error); fix the file and restart containerd")
+            throw Problem(.containerdConfigInvalid, subject: file, ["reason": "\(error)"])
         }
         guard let root else {
-            let remedy = file == path ? Self.otherRuntimeAdvice : HostFiles.mountAdvice
-            throw CommandFailure(.noInput, "\(file) was not found; \(remedy)")
+            throw file == path
+                ? Problem(.containerdConfigMissing, subject: file)
+                : Problem(.containerdImportMissing, subject: file)
         }
         guard root.members["version"]?.stringValue == nil else {
-            throw CommandFailure(.badData, "\(file): version must be a number without quotes")
+            let reason = "version must be a number without quotes"
+            throw Problem(.containerdConfigInvalid, subject: file, ["reason": reason])
         }
         return root.members
     }
 
-    /// Returns why containerd does not read `directory`, with the remedy.
-    func problem(using directory: String) -> String? {
-        if isCRIDisabled {
-            return
-                "\(path) disables the CRI plugin, so Kubernetes uses another runtime; \(Self.otherRuntimeAdvice)"
-        }
-        if hostsDirectories.isEmpty {
-            return "config_path is not set in \(path), so pulls can bypass edgenode; "
-                + (hasLegacySettings
-                    ? "move registry.mirrors and registry.configs.*.tls to hosts.toml files, " : "")
-                + "set config_path = \"\(directory)\" in [plugins.\"\(Self.plugin(version))\".registry], "
-                + "then restart containerd"
+    /// Returns why containerd does not read `directory`.
+    func problem(using directory: String) -> Problem? {
+        if isCRIDisabled { return Problem(.containerdCRIDisabled, subject: path) }
+        guard let listed = hostsDirectories.first else {
+            let plugin = Self.plugin(version)
+            return hasLegacySettings
+                ? Problem(
+                    .containerdLegacySettings, subject: path, ["directory": directory, "plugin": plugin])
+                : Problem(.containerdPathUnset, subject: path, ["directory": directory, "plugin": plugin])
         }
         if !hostsDirectories.map(HostFiles.resolved).contains(HostFiles.resolved(directory)) {
-            return "config_path in \(path) does not include \(directory), so pulls bypass edgenode; "
-                + "set the chart value containerd.hostsDir to \(hostsDirectories[0])"
+            return Problem(
+                .containerdPathElsewhere, subject: path, ["directory": directory, "listed": listed])
         }
         if version < 3, !isManagedByK0s, let overridingFile {
-            return
-                "containerd 1.x ignores config_path, because \(overridingFile) replaces the CRI plugin's settings; "
-                + "set config_path in that file too, then restart containerd"
+            return Problem(.containerdPathOverridden, subject: overridingFile)
         }
         if hostsDirectories.count > 1, !pullsLocally {
-            return "config_path in \(path) lists several directories, which containerd 2.1 ignores; "
-                + "set it to \"\(directory)\" alone, then restart containerd"
+            return Problem(.containerdPathList, subject: path, ["directory": directory])
         }
         return nil
     }
-
-    private static let otherRuntimeAdvice =
-        "set the chart value distribution (k3s, rke2, k0s, microk8s or talos), "
-        + "or set containerd.configDir and containerd.hostsDir to the runtime's directories, "
-        + "or set containerd.configure to false and use edgenode client-config"
 
     static func plugin(_ version: Int) -> String {
         version >= 3 ? "io.containerd.cri.v1.images" : version == 2 ? "io.containerd.grpc.v1.cri" : "cri"

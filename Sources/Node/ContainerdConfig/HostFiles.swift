@@ -6,8 +6,6 @@ import Support
 /// Reads and replaces files that belong to the machine's administrator. All methods block.
 enum HostFiles {
     /// The remedy for a file that may exist on the host, outside the pod's mounts.
-    static let mountAdvice = "add its directory on the host to the chart value containerd.extraDirs"
-
     /// Returns nil if the file does not exist. A dangling link is an error, because its target may exist on the host.
     static func read(_ path: String) throws -> [UInt8]? {
         var status = stat()

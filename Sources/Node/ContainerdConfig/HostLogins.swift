@@ -1,5 +1,6 @@
 import Access
 import NodeConfig
+import Problems
 import Support
 
 /// The registry logins in containerd's configuration and in its `hosts.toml` files (docs/kubernetes.md).
@@ -18,7 +19,7 @@ struct HostLogins {
     private static let limit = 64
 
     private(set) var all: [ContainerdLogin] = []
-    private(set) var problems: [String] = []
+    private(set) var problems: [Problem] = []
     private var directories: [Directory] = []
 
     init() {}
@@ -47,13 +48,15 @@ struct HostLogins {
                 found.append((server, nil, secret))
             } catch {
                 problems.append(
-                    "the login for \(server) in \(config.path) or its imports is invalid: \(error)")
+                    Problem(
+                        .containerdLoginInvalid, subject: server, ["file": config.path, "reason": "\(error)"])
+                )
             }
         }
         found.removeAll { login in mirrors.contains { $0.origin.authority == login.server } }
         if found.count > Self.limit {
             problems.append(
-                "the node uses only \(Self.limit) of containerd's \(found.count) logins; remove some")
+                Problem(.containerdLoginsOmitted, ["limit": "\(Self.limit)", "count": "\(found.count)"]))
         }
         for (server, registry, secret) in found.prefix(Self.limit) {
             let known = previous.all.first {
@@ -62,7 +65,7 @@ struct HostLogins {
             if let login = known ?? ContainerdLogin(server: server, registry: registry, secret: secret) {
                 all.append(login)
             } else {
-                problems.append("there is not enough memory to hash the login for \(server)")
+                problems.append(Problem(.containerdLoginUnhashed, subject: server))
             }
         }
     }

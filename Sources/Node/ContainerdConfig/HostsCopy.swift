@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import NodeConfig
+import Problems
 import Support
 
 /// A copy of the hosts directory for `registry.containerd_hosts`, because the node's user may not be allowed to read the
@@ -11,7 +12,7 @@ struct HostsCopy {
     private var directories: [String: [String: [UInt8]]] = [:]
     /// The CA files that were needed.
     private(set) var caFiles: [String] = []
-    private(set) var problems: [String] = []
+    private(set) var problems: [Problem] = []
 
     /// Reads the original.
     /// - Parameter mirrors: the node's own addresses, which are left out.
@@ -94,8 +95,7 @@ struct HostsCopy {
                 copies.append(copy)
             } else if table["client"] == nil {
                 problems.append(
-                    "the node cannot read the CA file \(file), which \(directory)/hosts.toml names; "
-                        + "\(HostFiles.mountAdvice), and that of its target if it is a link")
+                    Problem(.containerdCAUnreadable, subject: file, ["file": "\(directory)/hosts.toml"]))
             }
         }
         for (key, values) in [("capabilities", table["capabilities"]?.stringValues ?? []), ("ca", copies)]

@@ -1,4 +1,5 @@
 import Glibc
+import Problems
 import Support
 
 /// containerd's directory of registry settings (Sources/Node/kubernetes.md#the-sidecar). All methods block.
@@ -27,31 +28,25 @@ package struct HostsDirectory {
     {
         var report = ContainerdReport(hostsDirectory: path)
         var config: DaemonConfig?
-        do { config = try DaemonConfig(directory: configDirectory) } catch {
-            report.problems.append("cannot tell whether config_path is set: \(error)")
-        }
+        do { config = try DaemonConfig(directory: configDirectory) } catch { report.add([error]) }
         report.sandboxImage = config?.sandboxImage
         let problems = update(mirrors, ca: ca, config: config)
-        if let problem = config?.problem(using: path) { report.problems.append(problem) }
-        report.problems += problems
+        if let obstacle = config?.problem(using: path) { report.add([obstacle]) }
+        report.add(problems)
         return report
     }
 
     /// Adds the mirrors to the files that lack them. A file that cannot be changed safely is left as it is.
     /// - Parameter willWrite: is called before each change of a file, and throws to prevent it.
-    /// - Returns: the problems, each with its remedy.
     func update(
         _ mirrors: [MirrorEndpoint], ca: [UInt8]?, config: DaemonConfig?, logins: HostLogins = HostLogins(),
         willWrite: (String) throws -> Void = { _ in }
-    ) -> [String] {
-        var problems: [String] = []
+    ) -> [Problem] {
+        var problems: [Problem] = []
         var usable: [MirrorEndpoint] = []
         for mirror in mirrors where !usable.contains(mirror) {
             if mirror.isIPv6, config?.version ?? 1 < 3 {
-                problems.append(
-                    "the mirror \(mirror.origin) is not used, because containerd 1.x cannot parse an IPv6 address in "
-                        + "hosts.toml; use containerd 2 with a version 3 configuration (containerd config migrate)"
-                )
+                problems.append(Problem(.containerdMirrorUnusable, subject: "\(mirror.origin)"))
             } else {
                 usable.append(mirror)
             }
@@ -72,12 +67,15 @@ package struct HostsDirectory {
                     try add(
                         usable, to: name, certificatesIn: source, caFile: caFile,
                         proofs: logins.proofs(for: file(name)), willWrite: willWrite)
+                } catch let problem as Problem {
+                    problems.append(problem)
                 } catch {
-                    problems.append("cannot add the mirrors to \(file(name)): \(error)")
+                    problems.append(
+                        Problem(.containerdHostsFileUnchanged, subject: file(name), ["reason": "\(error)"]))
                 }
             }
         } catch {
-            problems.append("\(error)")
+            problems.append(error as? Problem ?? Problem(.containerdSetupFailed, ["reason": "\(error)"]))
         }
         return problems
     }
@@ -102,22 +100,22 @@ package struct HostsDirectory {
     /// Whether the registries without a directory of their own have the mirrors.
     var coversOtherRegistries: Bool { hasBlock(Self.fallback) }
 
-    /// Returns the problem if files lack the block or cannot be read.
-    func missingMirrors() -> String? {
+    /// Returns a problem for each file that lacks the block or cannot be read.
+    func missingMirrors() -> [Problem] {
         let names: [String]
-        do { names = try HostFiles.subdirectories(of: path) } catch { return "unknown: \(error)" }
-        var files: [String] = []
-        for file in Set(names + [Self.fallback]).sorted().map(file) {
+        do { names = try HostFiles.subdirectories(of: path) } catch {
+            return [Problem(.containerdHostsUnreadable, subject: path, ["reason": "\(error)"])]
+        }
+        return Set(names + [Self.fallback]).sorted().map(file).compactMap { file in
             do {
                 let hosts = try HostsFile(HostFiles.read(file) ?? [])
-                if hosts.block == nil, !hosts.original.starts(with: "# \(file)\n".utf8) { files.append(file) }
+                let isFromClientConfig = hosts.original.starts(with: "# \(file)\n".utf8)
+                guard hosts.block == nil, !isFromClientConfig else { return nil }
+                return Problem(.containerdMirrorsMissing, subject: file)
             } catch {
-                return "unknown: \(file): \(error)"
+                return Problem(.containerdHostsUnreadable, subject: file, ["reason": "\(error)"])
             }
         }
-        guard !files.isEmpty else { return nil }
-        return
-            "some pulls bypass edgenode, because its mirrors are missing from \(files.joined(separator: ", "))"
     }
 
     private func hasBlock(_ name: String) -> Bool {
@@ -127,7 +125,7 @@ package struct HostsDirectory {
     private func file(_ name: String) -> String { "\(path)/\(name)/hosts.toml" }
 
     /// Returns the registries to configure, each with the directory of its certificate files.
-    private func certificateSources(_ searchPath: [String], problems: inout [String]) throws -> [String:
+    private func certificateSources(_ searchPath: [String], problems: inout [Problem]) throws -> [String:
         String]
     {
         var sources: [String: String] = [:]
@@ -165,9 +163,9 @@ package struct HostsDirectory {
             sources[Self.fallback] = nil
             try remove([], from: Self.fallback)
             problems.append(
-                "most pulls bypass edgenode, because \(file(Self.fallback)) would hide \(hidden.joined(separator: ", ")); "
-                    + "move those settings to \(path), make it the only config_path, and restart containerd"
-            )
+                Problem(
+                    .containerdSettingsHidden, subject: file(Self.fallback),
+                    ["hidden": hidden.joined(separator: ", "), "directory": path]))
         }
         return sources
     }

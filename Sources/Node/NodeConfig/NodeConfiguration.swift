@@ -2,6 +2,7 @@ import FeatureSettings
 import FleetModel
 import HTTPFront
 import ObjectStorage
+import Problems
 import Routing
 
 /// The parsed and validated configuration of a node.
@@ -42,14 +43,16 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var distributed = AppliedLayers()
     var source: ConfigurationSource?
     package private(set) var mode = NodeMode()
-    /// Describes the explicit settings that replace those of the site, or that have no effect there.
-    package var siteConflicts: [String] = []
+    /// Warns of the explicit settings that replace those of the site, or that have no effect there.
+    package var siteConflicts: [Problem] = []
 
     /// Nil unless the node has a valid enrollment. It contains secrets.
     package var enrollment: SiteEnrollment? {
         if case .enrolled(let found) = mode.site { found } else { nil }
     }
     package var enrollmentFailure: ConfigurationError? { mode.site.failure }
+    /// The problems of the enrollment, and of the settings that conflict with it.
+    package var siteProblems: [Problem] { [enrollmentFailure?.problem].compactMap(\.self) + siteConflicts }
     package var siteProfile: SiteProfile? { enrollment?.profile }
 
     /// Throws if the enrollment is corrupt, for operations that would otherwise treat the node as one without a site.

@@ -1,5 +1,6 @@
 import FleetModel
 import Glibc
+import Problems
 import Support
 
 /// What a node saves when it joins a site (Sources/ChunkStore/store-format.md). The other files in `site/` are derived from
@@ -94,11 +95,7 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
     }
 
     static func corruption(in dataDirectory: String) -> ConfigurationError {
-        let problem =
-            "is corrupt, so this node is cut off from its head office and its site; to join again, run "
-            + "`edgenode site replace SITE --node NAME` at the head office, and the printed command here"
-        return ConfigurationError(
-            file: Files(dataDirectory: dataDirectory).enrollment,
-            issues: [ConfigurationIssue(.document, key: "", problem)])
+        let file = Files(dataDirectory: dataDirectory).enrollment
+        return ConfigurationError(Problem(.enrollmentCorrupt, subject: file))
     }
 }

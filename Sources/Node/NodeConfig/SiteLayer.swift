@@ -1,5 +1,6 @@
 import Access
 import FleetModel
+import Problems
 import Upstream
 
 /// The settings that a node gets from its site, which form a layer on top of the configuration files
@@ -14,7 +15,7 @@ struct SiteLayer {
     /// The origin that `config show` and errors name.
     let source: String
     /// The explicit settings that replace those of the site, or that have no effect.
-    private(set) var conflicts: [String] = []
+    private(set) var conflicts: [Problem] = []
     private var listen: ListenAddress?
     private var parents: [String]?
     private var caFiles: [String]?
@@ -105,29 +106,23 @@ struct SiteLayer {
 
     private mutating func checkHostedContent(_ content: [String], _ explicit: NodeConfiguration) {
         for name in sources?.contestedRegistries ?? [] {
-            conflicts.append(
-                "this node's own registry \(name) has the name of the head office's, so only the node's own access "
-                    + "rules grant its private content")
+            conflicts.append(Problem(.siteRegistryNameTaken, subject: "\(name)"))
         }
         if let sources, let modules = content.first(where: { $0.hasPrefix("go/") }),
             !sources.grantable.contains(modules)
         {
-            conflicts.append(
-                "this node has a login for a module proxy of its own, so only the node's own access rules grant the "
-                    + "head office's modules (\(modules))")
+            conflicts.append(Problem(.siteModulesNeedRule, subject: modules))
         }
         let upstreams = explicit.go.upstreams
         let listed = explicit.registry.entries.map(\.upstream.host.text)
         for name in content.filter({ $0.hasPrefix("oci/") }).map({ $0.dropFirst(4) })
         where !explicit.registry.takesOthers && !listed.contains(String(name)) {
-            conflicts.append(
-                "registry.public = false blocks the head office's registry \(name), which has no [[registry.upstream]]"
-            )
+            conflicts.append(Problem(.siteRegistryBlocked, subject: String(name)))
         }
         if upstreams.entries.isEmpty || upstreams.endsWithOff,
             content.contains(where: { $0.hasPrefix("go/") })
         {
-            conflicts.append("\"off\" in go.upstreams blocks the head office's modules")
+            conflicts.append(Problem(.siteModulesBlocked))
         }
     }
 
@@ -140,11 +135,11 @@ struct SiteLayer {
             caFiles = upstream.caFiles.filter { $0 != files.authority } + [files.authority]
         }
         if !upstream.parents.allSatisfy({ origins.contains($0.origin) }) {
-            conflicts.append("upstream.parent is not the site's head office, so the site's login is not used")
+            conflicts.append(Problem(.siteParentReplaced))
         } else if upstream.parentTokenFile != nil {
-            conflicts.append("upstream.parent_token_file replaces the site's login")
+            conflicts.append(Problem(.siteLoginReplaced, subject: "upstream.parent_token_file"))
         } else if upstream.parentUser != nil {
-            conflicts.append("upstream.parent_user and parent_password_file replace the site's login")
+            conflicts.append(Problem(.siteLoginReplaced, subject: "upstream.parent_user"))
         } else {
             loginFile = files.login
         }
@@ -154,12 +149,12 @@ struct SiteLayer {
         site = profile.site
         trustedKeys = Set(fleet.trustedKeys.map(\.description) + profile.signers).sorted()
         if !fleet.site.isEmpty, fleet.site != profile.site.name {
-            conflicts.append("fleet.site has no effect, because the head office names the site")
+            conflicts.append(Problem(.siteSettingIgnored, subject: "fleet.site"))
         }
         if !Set(fleet.labels).isSubset(of: profile.site.labels) {
-            conflicts.append("fleet.labels has no effect, because the head office sets the labels")
+            conflicts.append(Problem(.siteSettingIgnored, subject: "fleet.labels"))
         }
-        if !fleet.reports { conflicts.append("fleet.report = false keeps rollouts from this node") }
+        if !fleet.reports { conflicts.append(Problem(.siteReportsDisabled)) }
     }
 
     private mutating func addCluster(
@@ -168,15 +163,11 @@ struct SiteLayer {
     ) {
         guard explicit.cluster.members.isEmpty, explicit.cluster.revocationMaxAge == .zero else {
             let key = explicit.cluster.members.isEmpty ? "cluster.revocation_max_age" : "[[cluster.member]]"
-            return conflicts.append("\(key) keeps this node out of the site's cluster")
+            return conflicts.append(Problem(.siteClusterExcluded, subject: key))
         }
         secretFile = files.clusterSecret
         let others = enrollment.profile.site.nodes.filter { $0.key != enrollment.key }
-        if hasOwnSources, !others.isEmpty {
-            conflicts.append(
-                "a private source of its own, such as a hosted registry or an upstream's login, keeps this node from "
-                    + "sharing private content with the site's other nodes")
-        }
+        if hasOwnSources, !others.isEmpty { conflicts.append(Problem(.sitePrivateContentUnshared)) }
         // A change of the node's own entry would require a restart, so that entry has no address.
         members = [Member(key: enrollment.key, address: nil, isPrivate: true)]
         for node in others {

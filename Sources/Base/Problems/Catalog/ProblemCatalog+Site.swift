@@ -1,7 +1,15 @@
 extension ProblemCatalog {
     static let site = Section(
         title: "Rollouts and kept images",
-        codes: [.rolloutFailed])
+        codes: [
+            .rolloutFailed, .rolloutRunFailed, .rolloutSettingsFailed, .timeZoneUnknown, .deltasLackSpace,
+            .deltasLackMemory, .deltasLackEncoder, .deltasLackBase, .deltasQueueFull, .deltasFailed,
+            .rolloutListCorrupt, .rolloutRecordsCorrupt, .runRecordsCorrupt, .keepImageMissing,
+            .keepImageNeedsLogin, .keepImageNotGranted, .keepImageRefused, .keepTagDeleted,
+            .keepProblemsOmitted, .keepPauseImageUnknown, .keepListUnreadable, .keepClusterUnreadable,
+            .keepClusterForbidden, .keepStateUnsaved, .pullSecretMissing, .pullSecretForbidden,
+            .pullSecretUnreadable,
+        ])
 }
 
 extension ProblemCode {
@@ -10,4 +18,209 @@ extension ProblemCode {
         summary: "a rollout has failed",
         text: "rollout {subject} failed: {reason}",
         remedy: "to compare with other sites, run edgenode rollout status {subject:shell} at the head office")
+
+    package static let rolloutRunFailed = ProblemCode(
+        "rollout_run_failed", .error,
+        summary: "the program of a rollout's active revision has failed",
+        text: "rollout {subject}: the active revision {revision} has failed: {reason}",
+        remedy: """
+            see the program's output on the site's page at the head office, and release a revision that \
+            works
+            """)
+
+    package static let rolloutSettingsFailed = ProblemCode(
+        "rollout_settings_failed", .critical,
+        summary: "a rollout's settings cannot be applied",
+        text: "failed to apply the settings of a rollout; retrying in a minute: {reason}",
+        remedy: "if this lasts, create the rollout again with other --settings at the head office")
+
+    package static let timeZoneUnknown = ProblemCode(
+        "time_zone_unknown", .error,
+        summary: "the site's time zone is unknown, so windows stay closed",
+        text: "windows stay closed, because this machine does not know the time zone {subject}",
+        remedy: "install tzdata")
+
+    package static let deltasLackSpace = ProblemCode(
+        "deltas_lack_space", .error,
+        summary: "a disk has no room for deltas",
+        text: "rollout {subject} gets whole layers instead of deltas (no_space)",
+        remedy: """
+            the disk of this node or of its parent has no room for temporary files; enlarge it, or delete \
+            or unpin content there
+            """)
+
+    package static let deltasLackMemory = ProblemCode(
+        "deltas_lack_memory", .error,
+        summary: "a node has too little memory for deltas",
+        text: "rollout {subject} gets whole layers instead of deltas (no_memory)",
+        remedy: """
+            this node or its parent has too little free memory for the deltas; raise its memory limit, or \
+            add memory
+            """)
+
+    package static let deltasLackEncoder = ProblemCode(
+        "deltas_lack_encoder", .error,
+        summary: "the layers' compression prevents deltas",
+        text: "rollout {subject} gets whole layers instead of deltas (unknown_encoder)",
+        remedy: "the layers' compression cannot be reproduced; build the images with gzip")
+
+    package static let deltasLackBase = ProblemCode(
+        "deltas_lack_base", .error,
+        summary: "the parent lacks the base of the deltas",
+        text: "rollout {subject} gets whole layers instead of deltas (base_unavailable)",
+        remedy: "the parent no longer has the previous release; keep it there until sites have updated")
+
+    package static let deltasQueueFull = ProblemCode(
+        "deltas_queue_full", .error,
+        summary: "the parent's queue of deltas is full",
+        text: "rollout {subject} gets whole layers instead of deltas (busy)",
+        remedy: """
+            the parent's queue of deltas is full; give this site a login there, or roll out to fewer sites \
+            at once
+            """,
+        siteRemedy: "the parent's queue of deltas is full; roll out to fewer sites at once")
+
+    package static let deltasFailed = ProblemCode(
+        "deltas_failed", .error,
+        summary: "deltas keep failing",
+        text: "rollout {subject} gets whole layers instead of deltas (failed)",
+        remedy: "see the logs of this node and of its parent for the cause",
+        siteRemedy: "at the head office, see its own log and run edgenode site logs {site:shell}")
+
+    package static let rolloutListCorrupt = ProblemCode(
+        "rollout_list_corrupt", .event,
+        summary: "a rollout's signed list was corrupt",
+        text: "{subject} is corrupt and is ignored: {reason}",
+        remedy: """
+            a site fetches the list again; at a head office, check edgenode rollout status, and create a \
+            missing rollout again
+            """,
+        siteRemedy: """
+            the node fetches the list again; if this happens again, replace the disk; to clear the alarm, \
+            run edgenode site alarms {site:shell} --seen at the head office
+            """)
+
+    package static let rolloutRecordsCorrupt = ProblemCode(
+        "rollout_records_corrupt", .event,
+        summary: "the record of the active revisions was corrupt",
+        text: "{subject} is corrupt; rollouts are activated again: {reason}",
+        remedy: "if this happens again, check the disk",
+        siteRemedy: """
+            if this happens again, replace the disk; to clear the alarm, run edgenode site alarms \
+            {site:shell} --seen at the head office
+            """)
+
+    package static let runRecordsCorrupt = ProblemCode(
+        "run_records_corrupt", .event,
+        summary: "the record of the runners' programs was corrupt",
+        text: "{subject} is corrupt; runners start their programs again: {reason}",
+        remedy: "if this happens again, check the disk",
+        siteRemedy: """
+            if this happens again, replace the disk; to clear the alarm, run edgenode site alarms \
+            {site:shell} --seen at the head office
+            """)
+
+    package static let keepImageMissing = ProblemCode(
+        "keep_image_missing", .error,
+        summary: "an image in use is not stored",
+        text: "{subject} is in use but not stored: {reason}",
+        remedy: "the node keeps trying; if the name is wrong, correct it in keep.images or in the workload",
+        siteRemedy: """
+            the node keeps trying; if the name is wrong, correct it in the workload, or in keep.images \
+            with edgenode site config at the head office
+            """)
+
+    package static let keepImageNeedsLogin = ProblemCode(
+        "keep_image_needs_login", .error,
+        summary: "an image in use needs a login",
+        text: "{subject} is in use but not stored: {reason}",
+        remedy: """
+            if the image needs a pull secret, name a valid one in the chart's value pullSecrets \
+            (keep.pull_secrets); if containerd has a login for the registry, check that it is valid
+            """)
+
+    package static let keepImageNotGranted = ProblemCode(
+        "keep_image_not_granted", .error,
+        summary: "the parent refuses an image in use",
+        text: "{subject} is in use but not stored: {reason}",
+        remedy: """
+            pull secrets and containerd's logins have no effect for a registry that the parent serves: \
+            give the parent credentials for it and grant this site the image, for example with a rollout
+            """)
+
+    package static let keepImageRefused = ProblemCode(
+        "keep_image_refused", .error,
+        summary: "the registry or the parent refuses an image in use",
+        text: "{subject} is in use but not stored: {reason}",
+        remedy: """
+            if the image needs a pull secret, name a valid one in the chart's value pullSecrets \
+            (keep.pull_secrets); if containerd has a login for the registry, check that it is valid; pull \
+            secrets and containerd's logins have no effect for a registry that the parent serves: give the \
+            parent credentials for it and grant this site the image, for example with a rollout
+            """)
+
+    package static let keepTagDeleted = ProblemCode(
+        "keep_tag_deleted", .error,
+        summary: "a tag in use no longer exists upstream",
+        text: "{subject} is in use but no longer exists upstream, so the cached image is served",
+        remedy: "push it again or deploy another tag")
+
+    package static let keepProblemsOmitted = ProblemCode(
+        "keep_problems_omitted", .error,
+        summary: "more images in use have problems than are listed",
+        text: "the list of problems omits {count:image} in use",
+        remedy: "fix the listed images first, because the others probably have the same cause")
+
+    package static let keepPauseImageUnknown = ProblemCode(
+        "keep_pause_image_unknown", .error,
+        summary: "the pause image is not kept",
+        text: "the pause image, without which no pod starts, is not kept because no Node object lists it",
+        remedy: "add it to keep.images",
+        siteRemedy: "add it to keep.images, for example with edgenode site config at the head office")
+
+    package static let keepListUnreadable = ProblemCode(
+        "keep_list_unreadable", .error,
+        summary: "the images of keep.images cannot be listed",
+        text: "cannot list the images of keep.images, so none is released: {reason}",
+        remedy: "correct keep.images or the file that it names",
+        siteRemedy: """
+            correct the file that keep.images names, or the key itself with edgenode site config at the \
+            head office
+            """)
+
+    package static let keepClusterUnreadable = ProblemCode(
+        "keep_cluster_unreadable", .error,
+        summary: "the cluster's workloads cannot be listed",
+        text: "cannot read {subject}: {reason}",
+        remedy: "the node keeps trying, and releases no image meanwhile; check the Kubernetes API server")
+
+    package static let keepClusterForbidden = ProblemCode(
+        "keep_cluster_forbidden", .error,
+        summary: "the node may not list the cluster's workloads",
+        text: "cannot read {subject}: status 403",
+        remedy: "allow the service account to list and watch it")
+
+    package static let keepStateUnsaved = ProblemCode(
+        "keep_state_unsaved", .error,
+        summary: "the list of kept images cannot be saved",
+        text: "cannot save the list of kept images: {reason}",
+        remedy: "free space on the disk of the data directory, or make it writable")
+
+    package static let pullSecretMissing = ProblemCode(
+        "pull_secret_missing", .error,
+        summary: "a pull secret does not exist",
+        text: "cannot read the pull secret {subject}: it does not exist",
+        remedy: "create it, or write NAMESPACE/NAME if it is in another namespace")
+
+    package static let pullSecretForbidden = ProblemCode(
+        "pull_secret_forbidden", .error,
+        summary: "the node may not read a pull secret",
+        text: "cannot read the pull secret {subject}: the service account may not get it",
+        remedy: "list it in the chart's value pullSecrets")
+
+    package static let pullSecretUnreadable = ProblemCode(
+        "pull_secret_unreadable", .error,
+        summary: "a pull secret cannot be read",
+        text: "cannot read the pull secret {subject}: {reason}",
+        remedy: "the node keeps trying; check the Secret's content and the Kubernetes API server")
 }

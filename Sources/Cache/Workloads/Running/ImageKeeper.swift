@@ -3,6 +3,7 @@ import FeatureSettings
 import Logging
 import OCI
 import Prefetch
+import Problems
 import StatusReport
 import Support
 
@@ -56,6 +57,7 @@ package actor ImageKeeper {
         plan.apply(settings)
         guard settings.isEnabled else {
             status.update { $0 = nil }
+            logger.problems.set([], for: .keep)
             do { try await save(KeptImages()) } catch {
                 logger.error("failed to release the images of [keep]: \(error)")
             }
@@ -70,11 +72,13 @@ package actor ImageKeeper {
         await pullSecrets.waitUntilRead()
         while !Task.isCancelled {
             let cluster = watcher?.state.value
-            var (listed, failure) = ([String](), String?.none)
+            var listed: [String] = []
+            var failure: String?
             do { listed = try await list() } catch { failure = "\(error)" }
             let due = plan.begin(listed: listed, failure: failure, cluster: cluster, at: clock.now)
             await update(due, prefetcher, problems: pullSecrets.problems)
-            let (images, delay) = (cluster?.images, plan.delay(at: clock.now))
+            let images = cluster?.images
+            let delay = plan.delay(at: clock.now)
             // A busy cluster causes at most one round per second.
             let minimum = watcher == nil ? delay : min(delay, .seconds(1))
             try? await clock.sleep(until: clock.now + minimum, tolerance: nil)
@@ -99,30 +103,36 @@ package actor ImageKeeper {
         plan.holds.entries.keys.contains { RepositoryKey($0)?.value == repository }
     }
 
-    private func update(_ due: [String], _ prefetcher: Prefetcher, problems: [String]) async {
+    private func update(_ due: [String], _ prefetcher: Prefetcher, problems: [Problem]) async {
         completed = completed.filter { plan.names.contains($0.key) }
         // All images are pinned before any is downloaded, so that no download evicts another.
         var pinned: [(name: String, images: [ImageReference])] = []
         for name in due {
             do { pinned.append((name, try await pin(name, prefetcher))) } catch {
                 if Task.isCancelled { return }
-                plan.finish(name, failure: "\(error)", at: clock.now)
+                fail(name, with: error)
             }
         }
         for (name, images) in pinned {
             do { try await fetch(images, of: name, prefetcher) } catch {
                 if Task.isCancelled { return }
-                plan.finish(name, failure: "\(error)", at: clock.now)
+                fail(name, with: error)
             }
         }
         var problems = problems
-        do { try await save(plan.remainingHolds(at: unixTime)) } catch { problems.append("\(error)") }
-        let next = plan.status(otherProblems: problems, isDeleted: pins.store.tagsInUse.isDeleted)
-        let logged = Set(status.value?.problems ?? [])
-        for problem in next.problems ?? [] where !logged.contains(problem) {
-            logger.warning("keep: \(problem)")
+        do { try await save(plan.remainingHolds(at: unixTime)) } catch {
+            problems.append(Problem(.keepStateUnsaved, ["reason": "\(error)"]))
         }
-        status.update { $0 = next }
+        // A reload cancels the round, whose failures then say nothing about the images.
+        if Task.isCancelled { return }
+        problems += plan.problems(isDeleted: pins.store.tagsInUse.isDeleted)
+        logger.problems.set(problems, for: .keep)
+        status.update { [next = plan.status] in $0 = next }
+    }
+
+    private func fail(_ name: String, with error: any Error) {
+        let problem = error as? Problem ?? Problem(.keepImageMissing, subject: name, ["reason": "\(error)"])
+        plan.finish(name, failure: problem, at: clock.now)
     }
 
     private func pin(_ name: String, _ prefetcher: Prefetcher) async throws -> [ImageReference] {
@@ -154,20 +164,15 @@ package actor ImageKeeper {
             {
                 return found.0
             }
-            throw ContentFailure(error.kind, "\(error); \(try Self.accessAdvice(for: image, prefetcher))")
+            let registry = try prefetcher.storedRepository(of: image).registry
+            let upstream = try prefetcher.directory.known(registry.text)
+            if upstream.parents.isEmpty {
+                throw Problem(.keepImageNeedsLogin, subject: name, ["reason": "\(error)"])
+            }
+            throw upstream.isDiscovered
+                ? Problem(.keepImageRefused, subject: name, ["reason": "\(error)"])
+                : Problem(.keepImageNotGranted, subject: name, ["reason": "\(error)"])
         }
-    }
-
-    private static func accessAdvice(for image: ImageReference, _ prefetcher: Prefetcher) throws -> String {
-        let upstream = try prefetcher.directory.known(prefetcher.storedRepository(of: image).registry.text)
-        let secret =
-            "if the image needs a pull secret, name a valid one in the chart's value pullSecrets (keep.pull_secrets); "
-            + "if containerd has a login for the registry, check that it is valid"
-        let parent =
-            "pull secrets and containerd's logins have no effect for a registry that the parent serves: give the parent credentials for it "
-            + "and grant this site the image, for example with a rollout"
-        if upstream.parents.isEmpty { return secret }
-        return upstream.isDiscovered ? "\(secret); \(parent)" : parent
     }
 
     private func fetch(_ images: [ImageReference], of name: String, _ prefetcher: Prefetcher) async throws {

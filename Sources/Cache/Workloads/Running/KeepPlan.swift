@@ -1,5 +1,6 @@
 import FeatureSettings
 import OCI
+import Problems
 import StatusReport
 import Support
 
@@ -14,9 +15,12 @@ package struct KeepPlan {
 
     private struct Attempt {
         var due: ContinuousClock.Instant
-        var failure: String?
+        var failure: Problem?
         var backoff = Backoff(initial: .seconds(2), maximum: .seconds(60))
     }
+
+    /// The number of images whose problems are listed. An outage can fail thousands.
+    static let imageProblemLimit = 32
 
     var pauseImage: PauseImage
     var holds = KeptImages()
@@ -27,7 +31,7 @@ package struct KeepPlan {
     private(set) var names: Set<String> = []
     /// The other names were imported into the runtime. They are kept if a registry has them too.
     private var required: Set<String> = []
-    private var sourceProblems: [String] = []
+    private var sourceProblems: [Problem] = []
     private var isKnown = false
     private var lacksPauseImage = false
     private var attempts: [String: Attempt] = [:]
@@ -48,7 +52,9 @@ package struct KeepPlan {
         listed: [String], failure: String?, cluster: KubernetesWatcher.State?, at now: ContinuousClock.Instant
     ) -> [String] {
         // All resources usually fail for one reason.
-        sourceProblems = [cluster?.failures.values.min(), failure].compactMap(\.self)
+        let clusterFailure = cluster?.failures.min { $0.key < $1.key }?.value
+        let listFailure = failure.map { Problem(.keepListUnreadable, ["reason": $0]) }
+        sourceProblems = [clusterFailure, listFailure].compactMap(\.self)
         isKnown = sourceProblems.isEmpty && cluster?.isComplete != false
         let pauseImages = cluster.map { unlistedPauseImages($0, listed: listed) } ?? []
         names = pauseImages.union(listed).union(cluster?.images ?? [])
@@ -62,10 +68,10 @@ package struct KeepPlan {
     }
 
     /// Records the result of resolving and fetching a name.
-    mutating func finish(_ name: String, failure: String?, at now: ContinuousClock.Instant) {
+    mutating func finish(_ name: String, failure: Problem?, at now: ContinuousClock.Instant) {
         var attempt = Attempt(due: now + settings.interval)
         if let failure {
-            attempt.failure = "\(name) is in use but not stored: \(failure)"
+            attempt.failure = failure
             attempt.backoff = attempts[name]?.backoff ?? attempt.backoff
             if required.contains(name) { attempt.due = min(attempt.due, now + attempt.backoff.next()) }
         }
@@ -87,28 +93,28 @@ package struct KeepPlan {
         return retries.reduce(min(settings.interval, .seconds(60)), min)
     }
 
-    /// - Parameter isDeleted: whether the upstream has deleted the tag with this reference name.
-    func status(otherProblems: [String], isDeleted: (String) -> Bool) -> NodeStatus.Keep {
-        let failures = attempts.compactMapValues(\.failure)
-        var problems = sourceProblems + otherProblems
-        problems += failures.filter { required.contains($0.key) }.values.sorted()
-        if lacksPauseImage {
-            problems.append(
-                "the pause image, without which no pod starts, is not kept because no Node object lists it; add it to keep.images"
-            )
-        }
-        let deleted = KeptImages(entries: holds.entries.filter { !$0.value.names.isEmpty }).tags.filter(
-            isDeleted)
-        if let first = deleted.min()?.dropFirst(Repository.prefix.count) {
-            let count = deleted.count > 1 ? " (one of \(deleted.count) such tags)" : ""
-            problems.append(
-                "\(first) is in use but no longer exists upstream\(count), so the cached image is served; push it again or deploy another tag"
-            )
-        }
-        let imported = failures.keys.filter { !required.contains($0) }
+    /// The figures of the status. Its problems come from the registry.
+    var status: NodeStatus.Keep {
+        let failed = attempts.filter { $0.value.failure != nil }.keys
+        let imported = failed.filter { !required.contains($0) }
         return NodeStatus.Keep(
-            inUse: isKnown ? names.count - imported.count : nil, stored: attempts.count - failures.count,
-            problems: problems, imported: Set(imported.map { $0.prefix { $0 != "@" } }).count)
+            inUse: isKnown ? names.count - imported.count : nil, stored: attempts.count - failed.count,
+            problems: [], imported: Set(imported.map { $0.prefix { $0 != "@" } }).count)
+    }
+
+    /// - Parameter isDeleted: whether the upstream has deleted the tag with this reference name.
+    func problems(isDeleted: (String) -> Bool) -> [Problem] {
+        let failures = required.sorted().compactMap { attempts[$0]?.failure }
+        let inUse = KeptImages(entries: holds.entries.filter { !$0.value.names.isEmpty })
+        let deletions = inUse.tags.filter(isDeleted).sorted().map {
+            Problem(.keepTagDeleted, subject: String($0.dropFirst(Repository.prefix.count)))
+        }
+        let ofImages = failures + deletions
+        var problems = sourceProblems + ofImages.prefix(Self.imageProblemLimit)
+        let omitted = ofImages.count - Self.imageProblemLimit
+        if omitted > 0 { problems.append(Problem(.keepProblemsOmitted, ["count": "\(omitted)"])) }
+        if lacksPauseImage { problems.append(Problem(.keepPauseImageUnknown)) }
+        return problems
     }
 
     /// Returns the pause images that may be in use although the Node objects do not list them.

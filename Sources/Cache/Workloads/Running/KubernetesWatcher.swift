@@ -1,5 +1,6 @@
 import FeatureSettings
 import Prefetch
+import Problems
 import Support
 
 import class FoundationEssentials.JSONDecoder
@@ -24,7 +25,7 @@ final class KubernetesWatcher: Sendable {
     struct State: Sendable {
         /// The images of each object, by resource and UID. A failed list leaves the last ones in place.
         var objects: [String: [String: Usage]] = [:]
-        var failures: [String: String] = [:]
+        var failures: [String: Problem] = [:]
         /// Incremented to wake the task that waits for changes.
         var wakeUps = 0
 
@@ -69,11 +70,12 @@ final class KubernetesWatcher: Sendable {
                 backoff.reset()
                 try await watch(resource, from: version, client)
             } catch {
-                var failure = "cannot read \(api.server)/\(resource): \(error)"
-                if (error as? KubernetesClient.StatusError)?.code == 403 {
-                    failure += "; allow the service account to list and watch it"
-                }
-                state.update { [failure] in $0.failures[resource] = failure }
+                let url = "\(api.server)/\(resource)"
+                let failure =
+                    (error as? KubernetesClient.StatusError)?.code == 403
+                    ? Problem(.keepClusterForbidden, subject: url)
+                    : Problem(.keepClusterUnreadable, subject: url, ["reason": "\(error)"])
+                state.update { $0.failures[resource] = failure }
                 _ = backoff.next()
             }
             return backoff.current

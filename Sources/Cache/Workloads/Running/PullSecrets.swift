@@ -1,5 +1,6 @@
 import FeatureSettings
 import OCI
+import Problems
 import Support
 import Upstream
 
@@ -8,7 +9,7 @@ import Upstream
 package final class PullSecrets: Sendable {
     private struct State {
         var secrets: [String: PullSecret] = [:]
-        var failures: [String: String] = [:]
+        var failures: [String: Problem] = [:]
     }
 
     private let settings: KeepSettings
@@ -16,7 +17,7 @@ package final class PullSecrets: Sendable {
 
     package init(_ settings: KeepSettings) { self.settings = settings }
 
-    var problems: [String] { state.value.failures.values.sorted() }
+    var problems: [Problem] { Array(state.value.failures.values) }
 
     package func credentials(for repository: Repository) -> [UpstreamCredential] {
         let secrets = state.value.secrets
@@ -52,18 +53,20 @@ package final class PullSecrets: Sendable {
             let path = name.contains("/") ? name : "\(try await client.namespace())/\(name)"
             let target = "api/v1/namespaces/" + path.replacing("/", with: "/secrets/")
             let secret = try PullSecret(data: try await client.get(Secret.self, target).data ?? [:])
-            state.update { ($0.secrets[name], $0.failures[name]) = (secret, nil) }
+            state.update {
+                $0.secrets[name] = secret
+                $0.failures[name] = nil
+            }
         } catch {
             let status = (error as? KubernetesClient.StatusError)?.code
-            let reason =
+            let failure =
                 switch status {
-                case 404:
-                    "it does not exist; create it, or write NAMESPACE/NAME if it is in another namespace"
-                case 403: "the service account may not get it; list it in the chart's value pullSecrets"
-                default: "\(error)"
+                case 404: Problem(.pullSecretMissing, subject: name)
+                case 403: Problem(.pullSecretForbidden, subject: name)
+                default: Problem(.pullSecretUnreadable, subject: name, ["reason": "\(error)"])
                 }
             state.update {
-                $0.failures[name] = "cannot read the pull secret \(name): \(reason)"
+                $0.failures[name] = failure
                 // The last logins stay in use while the API is unreachable.
                 if status == 403 || status == 404 { $0.secrets[name] = nil }
             }

@@ -99,12 +99,6 @@ extension RolloutProgress {
         return progress
     }
 
-    /// The failure of the active revision's program, if the state describes something else, such as the next revision.
-    package var earlierRunFailure: String? {
-        guard let run, run.state == .failed, detail != run.summary, let activeRevision else { return nil }
-        return "the active revision \(activeRevision) has failed: \(run.summary)"
-    }
-
     /// Returns the status of a site's runners for the revision that this progress has active; nil without a runner.
     /// - Parameter nodes: the progress of each node, including those that are offline.
     func combinedRun(of nodes: [RolloutProgress]) -> RunStatus? {

@@ -1,3 +1,4 @@
+import Problems
 import Support
 
 /// The layers of a revision that crossed the WAN whole for one reason, although a base for a delta existed.
@@ -11,7 +12,9 @@ package struct WholeLayers: Codable, Sendable, Equatable {
     package var lasting: Bool
 
     package init(reason: String, layers: Int, lasting: Bool) {
-        (self.reason, self.layers, self.lasting) = (reason, layers, lasting)
+        self.reason = reason
+        self.layers = layers
+        self.lasting = lasting
     }
 
     /// Groups the reasons of a revision's layers. A fault is lasting once it repeats, and a lack of space at once.
@@ -19,7 +22,8 @@ package struct WholeLayers: Codable, Sendable, Equatable {
     package static func grouping(_ reasons: some Sequence<String>, after earlier: [String]) -> [WholeLayers] {
         merging(
             reasons.map { reason in
-                let isLasting = reason == "no_space" || remedies[reason] != nil && earlier.contains(reason)
+                let isRepeatedFault = fault(reason) != nil && earlier.contains(reason)
+                let isLasting = reason == "no_space" || isRepeatedFault
                 return WholeLayers(reason: reason, layers: 1, lasting: isLasting)
             })
     }
@@ -33,26 +37,21 @@ package struct WholeLayers: Codable, Sendable, Equatable {
         }
     }
 
-    /// The reasons that are faults. The others are a choice of the operator, or a property of the layer or the link.
-    private static let remedies = [
-        "no_space":
-            "the disk of this node or of its parent has no room for temporary files; enlarge it, or delete or unpin content there",
-        "no_memory":
-            "this node or its parent has too little free memory for the deltas; raise its memory limit, or add memory",
-        "unknown_encoder": "the layers' compression cannot be reproduced; build the images with gzip",
-        "base_unavailable":
-            "the parent no longer has the previous release; keep it there until sites have updated",
-        "busy":
-            "the parent's queue of deltas is full; give this site a login there, or roll out to fewer sites at once",
-        "failed": "see the logs of this node and of its parent for the cause",
-    ]
+    /// Returns nil for a reason that is a choice of the operator, or a property of the layer or the link.
+    private static func fault(_ reason: String, in rollout: String = "") -> Problem? {
+        switch reason {
+        case "no_space": Problem(.deltasLackSpace, subject: rollout)
+        case "no_memory": Problem(.deltasLackMemory, subject: rollout)
+        case "unknown_encoder": Problem(.deltasLackEncoder, subject: rollout)
+        case "base_unavailable": Problem(.deltasLackBase, subject: rollout)
+        case "busy": Problem(.deltasQueueFull, subject: rollout)
+        case "failed": Problem(.deltasFailed, subject: rollout)
+        default: nil
+        }
+    }
 
     /// The problem of a site's node, or nil if the reason is not lasting.
-    package func problem(in rollout: String) -> String? {
-        guard lasting else { return nil }
-        return "rollout \(rollout) gets whole layers instead of deltas (\(reason))"
-            + (Self.remedies[reason].map { ": \($0)" } ?? "")
-    }
+    package func problem(in rollout: String) -> Problem? { lasting ? Self.fault(reason, in: rollout) : nil }
 
     static func write(_ entries: [WholeLayers], to writer: inout WireWriter) {
         writer.writeNumber(min(entries.count, countLimit))

@@ -109,7 +109,7 @@ package struct SitePlan: Sendable {
             queue = [.endFirstInstall]
             release()
         } else if !rollout.targets(view.site) {
-            reportAndStay(.untargeted, "release its content with \(advice("remove")) on this node")
+            reportAndStay(.untargeted, "release its content with \(advice("remove")) on \(view.name)")
         } else if installed?.rejected == rollout.content {
             reportAndStay(.rolledBack, "an operator ran \(advice("rollback")) on \(view.name)")
         } else if !rollout.promoted, !rollout.isCanary(view.site) {

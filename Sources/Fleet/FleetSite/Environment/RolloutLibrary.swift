@@ -1,6 +1,7 @@
 import FleetModel
 import Gossip
 import Logging
+import Problems
 import Support
 
 import class FoundationEssentials.FileManager
@@ -28,7 +29,8 @@ package final class RolloutLibrary: Sendable {
                 let signed = try SignedRollout(parsing: try StateFile("\(directory)/\(file)").read() ?? [])
                 found[signed.rollout.name] = signed
             } catch {
-                logger.critical("\(directory)/\(file) is corrupt and is ignored: \(error)")
+                logger.problems.record(
+                    Problem(.rolloutListCorrupt, subject: "\(directory)/\(file)", ["reason": "\(error)"]))
             }
         }
         lists = Watched(found)

@@ -47,7 +47,7 @@ extension RolloutInstaller {
         let others = library.rollouts.filter {
             $0.name != rollout.name && records.records.value[$0.name] != nil
         }
-        let claims = others.map { (name: $0.name, tags: (try? $0.content.tags(prefetcher)) ?? [:]) }
+        let claims = others.map { (rollout: $0, tags: (try? $0.content.tags(prefetcher)) ?? [:]) }
         for (tag, target) in try content.tags(prefetcher) {
             guard try await store.peekReference(tag)?.digest ?? target.digest != target.digest else {
                 continue
@@ -55,13 +55,23 @@ extension RolloutInstaller {
             if let rival = claims.first(where: { $0.tags[tag]?.digest ?? target.digest != target.digest }) {
                 throw ContentFailure(
                     .invalid,
-                    "rollout \(rival.name) has \(tag) at another digest; create both again at the head office"
+                    "rollout \(rival.rollout.name) has \(tag) at another digest; \(remedy(against: rival.rollout))"
                 )
             }
             if let pin = try await environment.node.pins.operatorPin(matching: tag) {
                 throw ContentFailure(
-                    .invalid, "the pin \(pin) keeps \(tag) at another digest; unpin it on this node")
+                    .invalid,
+                    "the pin \(pin) keeps \(tag) at another digest; unpin it on \(environment.name)")
             }
         }
+    }
+
+    /// Creating both rollouts again is no remedy: after a rollback, it would release the bad build again.
+    private func remedy(against rival: Rollout) -> String {
+        guard rival.targets(environment.site) else {
+            return "it no longer targets this site, so run `edgenode rollout remove \(rival.name)` "
+                + "on \(environment.name), not at the head office"
+        }
+        return "at the head office, give both rollouts the same build of that image, or different tags"
     }
 }

@@ -2,6 +2,7 @@ import FleetModel
 import FleetPlan
 import Glibc
 import Logging
+import Problems
 import Support
 
 /// The runners that have registered with this node, each with its last run, by the rollout's name.
@@ -18,8 +19,8 @@ package final class RunLedger: Sendable {
         self.records = records
         file = MirroredFile("\(directory)/runs.json", logger: records.logger)
         do { runs = Watched(try file.read() ?? [:]) } catch {
-            records.logger.critical(
-                "\(directory)/runs.json is corrupt; runners start their programs again: \(error)")
+            records.logger.problems.record(
+                Problem(.runRecordsCorrupt, subject: "\(directory)/runs.json", ["reason": "\(error)"]))
             runs = Watched([:])
         }
     }

@@ -3,6 +3,7 @@ import FleetPack
 import FleetPlan
 import Logging
 import NodeConfig
+import Problems
 import Support
 
 /// The revisions of each rollout that this node has activated.
@@ -35,7 +36,8 @@ package final class SiteRecords: Sendable {
         transfers = TransferLedger(directory: directory, logger: logger)
         file = MirroredFile("\(directory)/active.json", logger: logger)
         do { records = Watched(try file.read() ?? [:]) } catch {
-            logger.critical("\(directory)/active.json is corrupt; rollouts are activated again: \(error)")
+            logger.problems.record(
+                Problem(.rolloutRecordsCorrupt, subject: "\(directory)/active.json", ["reason": "\(error)"]))
             records = Watched([:])
         }
         initialFile = StateFile("\(directory)/initial.json")

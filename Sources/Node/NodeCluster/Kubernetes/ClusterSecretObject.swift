@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Problems
 import Support
 import Workloads
 
@@ -29,13 +30,10 @@ struct ClusterSecretObject: Sendable {
     var isHeadOffice: Bool { object.metadata.labels?["app.kubernetes.io/component"] == "head-office" }
 
     /// Returns nil if the Secret is empty.
-    func keys() throws(CommandFailure) -> SharedClusterKeys? {
+    func keys() throws(Problem) -> SharedClusterKeys? {
         guard let data = object.data, !data.isEmpty else { return nil }
         do { return try SharedClusterKeys(data: data) } catch {
-            throw CommandFailure(
-                .badData,
-                "the Secret \(name) does not contain valid cluster keys; remove its data, and the pods fill it again"
-            )
+            throw Problem(.clusterSecretInvalid, subject: name)
         }
     }
 

@@ -6,6 +6,7 @@ import Gossip
 import Logging
 import NodeConfig
 import NodeEnvironment
+import Problems
 import Support
 import Workloads
 
@@ -27,8 +28,6 @@ package struct KubernetesMembership: Sendable {
         var manualRoot: NodeID?
     }
 
-    /// The failure that needs the operator's attention, if any.
-    package let problem = Watched<String?>(nil)
     private let failedToJoin = Watched(false)
     private let name: String
     private let configuration: NodeConfiguration
@@ -45,7 +44,10 @@ package struct KubernetesMembership: Sendable {
     /// Returns nil unless `cluster.kubernetes_secret` is set.
     package init?(_ configuration: NodeConfiguration, key: NodeKey, logger: Logger) {
         guard let name = configuration.cluster.kubernetesSecret else { return nil }
-        (self.name, self.configuration, self.key, self.logger) = (name, configuration, key, logger)
+        self.name = name
+        self.configuration = configuration
+        self.key = key
+        self.logger = logger
     }
 
     /// Joins before the cluster services start. A node that is already a member does not wait for the API.
@@ -62,7 +64,7 @@ package struct KubernetesMembership: Sendable {
             }
         } catch {
             failedToJoin.update { $0 = true }
-            report("failed to join the cluster: \(error)")
+            report(Problem(.clusterJoinFailed, ["reason": "\(error)"]))
         }
     }
 
@@ -97,26 +99,25 @@ package struct KubernetesMembership: Sendable {
                         local, with: ClusterSecretObject(name, client: client), runtime)
                 }
             }
-            problem.update { $0 = nil }
+            report(nil)
             return change
+        } catch let problem as Problem {
+            report(problem)
         } catch let failure as CommandFailure {
-            report(failure.message)
+            report(Problem(.clusterJoinFailed, ["reason": failure.message]))
         } catch let error as KubernetesClient.StatusError where [403, 404].contains(error.code) {
-            report(
-                "cannot use the Secret \(name): \(error); create it without data, and allow the service account to "
-                    + "get and patch it and to list pods")
+            report(Problem(.clusterSecretForbidden, subject: name, ["reason": "\(error)"]))
         } catch {
-            let text = "cannot read the Secret \(name) from \(api.server): \(error); retrying"
+            let problem = Problem(
+                .clusterSecretUnreadable, subject: name, ["server": api.server, "reason": "\(error)"])
             // A member does not need the API.
-            if runtime == nil { report(text) } else { logger.debug("\(text)") }
+            if runtime == nil { report(problem) } else { logger.debug("\(problem.text)") }
         }
         return nil
     }
 
-    private func report(_ text: String) {
-        guard text != problem.value, !Task.isCancelled else { return }
-        logger.warning("\(text)")
-        problem.update { $0 = text }
+    private func report(_ problem: Problem?) {
+        if !Task.isCancelled { logger.problems.set(problem, for: .site("cluster of pods")) }
     }
 
     /// Blocks.
@@ -130,10 +131,7 @@ package struct KubernetesMembership: Sendable {
                 local.membership = saved
             }
         } else if !files.isGenerated, files.isJoined || access(files.rootKey, F_OK) == 0 {
-            throw CommandFailure(
-                .badData,
-                "cannot read \(files.membership); restore it, or move \(files.path) away to join the other pods"
-            )
+            throw Problem(.clusterMembershipUnreadable, subject: files.membership, ["directory": files.path])
         }
         if let file = mode.tokenFile, access(file, F_OK) == 0 {
             do throws(CommandFailure) {
@@ -142,7 +140,7 @@ package struct KubernetesMembership: Sendable {
                     local.token = try ClusterToken(parsing: text)
                 }
             } catch {
-                throw CommandFailure(.configuration, "cannot use the join token \(file): \(error)")
+                throw Problem(.joinTokenUnusable, subject: file, ["reason": error.message])
             }
         }
         return local
@@ -157,7 +155,8 @@ package struct KubernetesMembership: Sendable {
         {
             try await secret.write(update)
             logger.notice("saved the cluster's keys in the Secret \(name)")
-            (shared, root) = (update, update.root)
+            shared = update
+            root = update.root
         }
         guard let keys = shared, keys.root == root else { return try joinWithToken(local, root, shared) }
         guard let membership = local.membership, membership.root == root else {
@@ -203,19 +202,10 @@ package struct KubernetesMembership: Sendable {
     {
         guard let token = local.token, token.root == root else {
             if shared == nil { return nil }
-            throw CommandFailure(
-                .configuration,
-                "this node is in another cluster than the one in the Secret \(name); to move this node, remove "
-                    + "\(files.path), or to move the others, give them a reusable join token of this node's cluster"
-            )
+            throw Problem(.clusterSecretForeign, subject: name, ["directory": files.path])
         }
         guard local.membership?.root != root else { return nil }
-        guard enrollment.now() <= token.invitation.deadline else {
-            throw CommandFailure(
-                .noPermission,
-                "the join token has expired; replace it with one from `edgenode cluster invite --reusable`, or "
-                    + "delete it to let the pods form their own cluster")
-        }
+        guard enrollment.now() <= token.invitation.deadline else { throw Problem(.joinTokenExpired) }
         return Change(token: token)
     }
 

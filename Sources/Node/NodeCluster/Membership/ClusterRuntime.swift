@@ -150,7 +150,8 @@ package final class ClusterRuntime: Sendable {
                 gossipSettings, credentials: credentials,
                 trust: credentials.trust(strictExpiry: settings.strictExpiry),
                 host: settings.host, port: settings.listen.port, stateFile: files.state, group: group,
-                logger: logger, beaconInterfaces: { !NetworkInterfaces.isForGuests($0) })
+                logger: AdviceCorrectingLogHandler.wrapping(logger, for: mode),
+                beaconInterfaces: { !NetworkInterfaces.isForGuests($0) })
         } catch {
             throw CommandFailure(
                 .unavailable,

@@ -3,13 +3,15 @@ import Gossip
 import Logging
 import NodeConfig
 import NodeEnvironment
+import Problems
 import StatusReport
 import Support
 
 /// Tells a running node when it must restart to take part in a cluster: it has joined with a token file that
 /// appeared after the start, or a command has asked for the restart.
 package struct MembershipWatcher: Sendable {
-    private let notice = Watched<MembershipNotice?>(nil)
+    private static let checkName = "cluster"
+
     private let configuration: NodeConfiguration
     private let data: DataDirectory
     private let enrollment: ClusterEnrollment
@@ -25,21 +27,21 @@ package struct MembershipWatcher: Sendable {
         _ configuration: NodeConfiguration, key: NodeKey, isInCluster: Bool, hasStartupError: Bool,
         logger: Logger
     ) {
-        (self.configuration, self.hasStartupError, self.logger) = (configuration, hasStartupError, logger)
+        self.configuration = configuration
+        self.hasStartupError = hasStartupError
+        self.logger = logger
         data = DataDirectory(configuration.node.dataDirectory)
         enrollment = ClusterEnrollment(folder: ClusterDirectory(data), key: key)
         // A restart does not help a member whose files are unusable.
         mayJoin = !isInCluster && !(hasStartupError && enrollment.folder.isJoined)
-        report(configuration.membershipNotice)
+        report(configuration.membershipProblem)
     }
 
     /// The line for the node's status, if there is something to report.
-    package var check: NodeStatus.Check? {
-        notice.value.map {
-            NodeStatus.Check(
-                name: "cluster", summary: $0.isProblem ? "not a member" : "\($0)",
-                problem: $0.isProblem ? "\($0)" : nil)
-        }
+    package static func check(in snapshot: ProblemRegistry.Snapshot) -> NodeStatus.Check? {
+        guard let problem = snapshot[.check(checkName)].first else { return nil }
+        let summary = problem.severity >= .error ? "not a member" : problem.description
+        return NodeStatus.Check(name: checkName, summary: summary, problem: nil)
     }
 
     /// Returns false if the task is cancelled.
@@ -58,7 +60,7 @@ package struct MembershipWatcher: Sendable {
         guard case .invitation(let file?) = configuration.mode.cluster,
             case .cluster(let token)? = try? JoinTokenFile(file)
         else {
-            report(configuration.membershipNotice)
+            report(configuration.membershipProblem)
             return false
         }
         do throws(CommandFailure) {
@@ -66,15 +68,13 @@ package struct MembershipWatcher: Sendable {
             if !enrollment.folder.isJoined { try enrollment.join(token) }
             return true
         } catch {
-            report(.failedJoin(with: file, error.message))
+            report(Problem(.joinTokenUnusable, subject: file, ["reason": error.message]))
             return false
         }
     }
 
-    private func report(_ next: MembershipNotice?) {
-        // The status and the log already have a startup error.
-        guard !hasStartupError, next != notice.value else { return }
-        notice.update { $0 = next }
-        if let next { logger.warning("\(next)") }
+    private func report(_ problem: Problem?) {
+        // A startup error is a problem of its own.
+        if !hasStartupError { logger.problems.set(problem, for: .check(Self.checkName)) }
     }
 }

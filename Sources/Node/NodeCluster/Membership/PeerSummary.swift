@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Gossip
+import NodeConfig
 import PeerExchange
 import StatusReport
 import Support
@@ -136,8 +137,10 @@ extension ClusterRuntime: ClusterAdministration {
                         gossipOverTCP: view.isTunneled ? true : nil,
                         keyPlaces: view.keyPlaces.isEmpty ? nil : view.keyPlaces.map { "\($0)" })
                 },
-            refused: gossip.refused.map { .init(node: "\($0.node)", reason: "\($0.refusal)") },
-            refusedBy: gossip.refusedBy.map { .init(address: "\($0)", reason: $1) }
+            refused: gossip.refused.map {
+                .init(node: "\($0.node)", reason: mode.correctingAdvice(in: "\($0.refusal)"))
+            },
+            refusedBy: gossip.refusedBy.map { .init(address: "\($0)", reason: mode.correctingAdvice(in: $1)) }
                 .sorted { $0.address < $1.address },
             ownKeyPlaces: gossip.ownKeyPlaces.isEmpty ? nil : gossip.ownKeyPlaces.map { "\($0)" })
     }

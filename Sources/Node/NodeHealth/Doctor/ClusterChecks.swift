@@ -30,9 +30,7 @@ package struct ClusterChecks {
 
     /// Checks the secret, the certificate and the revocation list on disk.
     package func papers(_ wall: Date = Date()) -> [Finding] {
-        let notice: [Finding]? = configuration.membershipNotice.map {
-            [$0.isProblem ? .bad("cluster", $0.text, $0.remedy) : .warning("cluster", $0.text, $0.remedy)]
-        }
+        let notice = configuration.membershipProblem.map { [Finding("cluster", $0)] }
         guard configuration.isClusterMember else {
             return notice ?? [.good("cluster", "this node is not in a cluster")]
         }
@@ -212,19 +210,16 @@ package struct ClusterChecks {
     }
 
     /// Interprets the results of the connectivity probes to and from peers.
-    package static func findings(_ connectivityProbes: [ConnectivityReport], isEnrolled: Bool = false)
-        -> [Finding]
-    {
+    package static func findings(
+        _ connectivityProbes: [ConnectivityReport], in mode: NodeMode.Cluster = .invitation(tokenFile: nil)
+    ) -> [Finding] {
         guard !connectivityProbes.isEmpty else {
-            return [
-                .bad(
-                    "members", "no peer has been discovered yet",
-                    "start the other nodes; if one is running, allow UDP and TCP in the firewall"
-                        + (isEnrolled ? "" : ", and add its address to cluster.seeds")
-                )
-            ]
+            return [.bad("members", "no peer has been discovered yet", mode.discoveryRemedy)]
         }
         var findings = connectivityProbes.flatMap(ways)
+        for index in findings.indices {
+            findings[index].text = mode.correctingAdvice(in: findings[index].text)
+        }
         let reached = connectivityProbes.filter {
             ($0.there.datagram != nil || $0.gossipOverTCP == true) && $0.there.stream != nil
         }
@@ -234,20 +229,16 @@ package struct ClusterChecks {
                     "members", "no peer is reachable (\(connectivityProbes.count) tried)",
                     "check this machine's network and firewall first"))
         }
-        findings += connectivityProbes.compactMap { remoteMember($0, isEnrolled: isEnrolled) }
-        return findings + clocks(connectivityProbes)
+        return findings + connectivityProbes.compactMap { remoteMember($0, in: mode) }
+            + clocks(connectivityProbes)
     }
 
-    private static func remoteMember(_ probe: ConnectivityReport, isEnrolled: Bool) -> Finding? {
+    private static func remoteMember(_ probe: ConnectivityReport, in mode: NodeMode.Cluster) -> Finding? {
         guard let reason = probe.remoteBecause else { return nil }
-        let token =
-            isEnrolled ? "edgenode site token SITE at the head office" : "edgenode cluster invite --zone SITE"
         return .warning(
             "zone",
             "\(probe.name ?? "a member") (\(probe.address)) is not on this LAN, and gets no copies: \(reason)",
-            "if it is at another site, join it again with a token from \(token); "
-                + "otherwise connect it to this subnet, or use a named zone and a link of 200 Mbit/s and at most 5 ms"
-        )
+            mode.remoteMemberRemedy)
     }
 
     private static func ways(_ trial: ConnectivityReport) -> [Finding] {

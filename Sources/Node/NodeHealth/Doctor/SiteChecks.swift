@@ -3,6 +3,7 @@ import FleetModel
 import FleetSiteJoin
 import NodeConfig
 import NodeEnvironment
+import Problems
 import Upstream
 
 /// Checks the enrollment of a node that has joined a site, or that is configured to.
@@ -16,14 +17,15 @@ package struct SiteChecks {
         switch configuration.mode.site {
         case .absent: pendingToken
         case .enrolled(let enrollment): findings(for: enrollment)
-        case .corrupt(let failure): [.bad("site", "\(failure)")]
+        case .corrupt: configuration.siteProblems.map { Finding("site", $0) }
         }
     }
 
     private func findings(for enrollment: SiteEnrollment) -> [Finding] {
-        var findings = configuration.siteConflicts.map {
-            Finding.warning("site", $0, "remove that setting, then restart the node")
-        }
+        let site = enrollment.profile.site
+        let name = site.nodes.first { $0.key == enrollment.key }?.name ?? ""
+        let node = Problem.SiteNode(site: site.name, node: name)
+        var findings = configuration.siteConflicts.map { Finding("site", $0.worded(for: node)) }
         if let ineffective = configuration.distributed.ineffective {
             findings.append(
                 .warning(
@@ -54,7 +56,7 @@ package struct SiteChecks {
         guard let file = configuration.cluster.joinTokenFile,
             let text = try? NodeSecrets.joinToken(in: file), PastedToken.contains(SiteToken.prefix, in: text)
         else { return [] }
-        return [.bad("site", "this node has not joined with the token in \(file) yet", "see the node's log")]
+        return [.bad("site", "this node has not joined with the token in \(file) yet", "see edgenode status")]
     }
 
     /// Checks that the head office accepts the node's login.

@@ -74,7 +74,9 @@ extension NodeConfiguration {
         case .standalone:
             (
                 "this node is not in a cluster",
-                "form one with `edgenode cluster init --role private` or `edgenode join`"
+                mode.isEnrolled
+                    ? mode.standaloneRemedy
+                    : "form one with `edgenode cluster init --role private` or `edgenode join`"
             )
         case .withoutPrivateRole:
             (
