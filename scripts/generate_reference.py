@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the command, configuration and metrics references from a build of edgenode. `make docs` runs it."""
+"""Writes the references of commands, configuration keys, metrics and problems from a build of edgenode. `make docs` runs it."""
 
 import argparse
 import difflib
@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from reference import commands, configuration, metrics
+from reference import commands, configuration, metrics, problems
 
 
 def dump(program: str, argument: str, stdin: str = "") -> Any:
@@ -29,6 +29,7 @@ def generate(program: str, root: Path) -> dict[str, list[str]]:
         "commands": commands.page(dump(program, "--experimental-dump-help")["command"], data["groups"]),
         "configuration": configuration.page(example, data["settings"]),
         "metrics": metrics.page(data["metrics"], root / "Sources"),
+        "problems": problems.page(data["problems"]),
     }
 
 

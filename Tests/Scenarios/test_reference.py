@@ -63,6 +63,11 @@ class Reference(Scenario):
         self.assertIn("wrote docs/reference/metrics.md", generate(root).stdout)
         self.assertEqual(generate(root, "--check").returncode, 0)
 
+    def test_every_problem_code_is_documented_with_its_remedy(self):
+        catalog = "".join(file.read_text() for file in ROOT.glob("Sources/Base/Problems/Catalog/*.swift"))
+        documented = re.findall(r"(?m)^### (\w+)\n\n.+\n\n- Severity: (\w+)\n- Message: .+\n- Remedy: .+", page("problems"))
+        self.assertCountEqual(documented, re.findall(r'ProblemCode\(\s*"(\w+)",\s*\.(\w+)', catalog))
+
     def test_undocumented_metric_key_or_table_is_reported(self):
         root = self.checkout()
         for name, message in ("edgenode_site_new", "Metrics.example.*site_new"), ("edgenode_\\(name)", "string literal"):

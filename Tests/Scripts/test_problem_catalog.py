@@ -129,11 +129,12 @@ def use_faults(codes, sources):
 
 
 def rule_faults(codes, rules):
-    allowed = {"code": {code.name for code in codes.values()}, "severity": SEVERITIES - {"event"}}
-    allowed["code"] -= {code.name for code in codes.values() if code.severity == "event"}
-    for selector in re.findall(r"edgenode_(?:site_)?problem\{([^}]*)\}", rules):
+    for of_site, selector in re.findall(r"edgenode_(site_)?problem\{([^}]*)\}", rules):
+        # Only the head office's metric counts alarms too.
+        severities = SEVERITIES if of_site else SEVERITIES - {"event"}
+        allowed = {"code": {code.name for code in codes.values() if code.severity in severities}, "severity": severities}
         for label, values in re.findall(r'(code|severity)\s*[=!~]+\s*"([^"]*)"', selector):
-            yield from (f"no present problem has the {label} {value}" for value in values.split("|") if value not in allowed[label])
+            yield from (f"no series has the {label} {value}" for value in values.split("|") if value not in allowed[label])
 
 
 class Catalog(unittest.TestCase):

@@ -1941,6 +1941,7 @@ components:
         subject: {type: string}
         text: {type: string}
         remedy: {type: string}
+        code: {type: string, description: "The [code](problems.md) of the problem that the finding reports, if it has one."}
     LogLine:
       type: object
       required: [time, level, message]
@@ -2129,7 +2130,32 @@ components:
         alarms:
           type: array
           items: {type: string}
-          description: Problems that need an operator's attention. Each starts with its time.
+          description: The unacknowledged alarms, oldest first. Each starts with its time.
+        active_problems:
+          type: array
+          items: {$ref: "#/components/schemas/Problem"}
+          description: >-
+            All present problems, the most severe first. `not_ready_because`, `alone_because`, `store.not_kept_because`,
+            `site.problems`, `keep.problems` and `checks` repeat some of them as text. Absent in release 0.5.0 and earlier.
+        alarm_details:
+          type: array
+          items: {$ref: "#/components/schemas/Problem"}
+          description: The entries of `alarms`, in the same order. Absent in release 0.5.0 and earlier.
+
+    Problem:
+      type: object
+      description: >-
+        A present problem or an alarm. A caller that may not read its details gets an empty subject, no facts, the
+        code's summary as the text, and a placeholder as the remedy.
+      required: [code, severity, subject, facts, text, remedy]
+      properties:
+        code: {type: string, description: "One of the [problem codes](problems.md). Later releases add codes."}
+        severity: {type: string, enum: [event, warning, error, critical, fatal]}
+        subject: {type: string, description: "What has the problem, such as an image or a rollout. Empty for the node as a whole."}
+        facts: {type: object, additionalProperties: {type: string}, description: The values in the text and the remedy.}
+        since: {type: integer, description: "When the problem began, in seconds since 1970. Absent if that is unknown."}
+        text: {type: string, description: What is wrong.}
+        remedy: {type: string, description: What to do about it.}
 
     Store:
       type: object

@@ -182,3 +182,39 @@ tests:
             exp_annotations:
               summary: c transfers whole layers for lack of disk space
               description: This node or its parent has no room for temporary files. Enlarge the disk, or delete or unpin content.
+
+  - interval: 1m
+    input_series:
+      - {series: 'edgenode_problem{job="x", instance="a", code="restart_pending", severity="error"}', values: "1x60"}
+      # A warning, and a problem with a rule of its own.
+      - {series: 'edgenode_problem{job="x", instance="a", code="tls_certificate_expiring", severity="warning"}', values: "1x60"}
+      - {series: 'edgenode_problem{job="x", instance="a", code="store_not_writable", severity="error"}', values: "1x60"}
+      - {series: 'edgenode_site_problem{site="oslo", code="restart_pending", severity="error"}', values: "1x60"}
+      - {series: 'edgenode_site_problem{site="oslo", code="cached_content_corrupt", severity="event"}', values: "1x60"}
+      - {series: 'edgenode_site_up{site="oslo"}', values: "1x60"}
+      # EdgenodeSiteOffline covers this site.
+      - {series: 'edgenode_site_problem{site="bergen", code="node_offline", severity="error"}', values: "1x60"}
+      - {series: 'edgenode_site_up{site="bergen"}', values: "0x60"}
+    alert_rule_test:
+      - {alertname: EdgenodeProblem, eval_time: 10m}
+      - alertname: EdgenodeProblem
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, instance: a, code: restart_pending}
+            exp_annotations:
+              summary: a has the problem restart_pending
+              description: Run edgenode status for the details and the remedy.
+      - alertname: EdgenodeSiteProblem
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, site: oslo, code: restart_pending}
+            exp_annotations:
+              summary: Site oslo has the problem restart_pending
+              description: edgenode fleet shows the details and the remedy.
+      - alertname: EdgenodeSiteAlarm
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, site: oslo, code: cached_content_corrupt}
+            exp_annotations:
+              summary: Site oslo has raised the alarm cached_content_corrupt
+              description: edgenode site alarms shows it, and clears it with --seen.

@@ -16,7 +16,7 @@ Counters start at 0 when the node starts. A histogram has the series `_bucket` (
 
 # The title of each section, the prefixes of its metrics' names, and its introduction.
 SECTIONS = [
-    ("Node", "uptime|ready|build|certificate", ""),
+    ("Node", "uptime|ready|problem|build|certificate", ""),
     ("Clients", "http|served", """\
 The `source` of a response is `local` if the content was in the store, `in_flight` if the request joined a download that
 another request had started, and otherwise the `peer` or `upstream` from which it was fetched. A request is rejected as

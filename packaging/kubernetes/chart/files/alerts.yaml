@@ -17,6 +17,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready"
           description: Run edgenode status for the reason.
+      # The codes are in docs/reference/problems.md. Those that are excluded here have a rule of their own.
+      - alert: EdgenodeProblem
+        expr: >-
+          sum by (job, instance, code) (edgenode_problem{severity=~"error|critical",
+          code!~"store_not_writable|tls_certificate_expired|rollout_failed",
+          code!~"standalone|standalone_join_failed|standalone_wrong_key|node_key_shared|peer_key_shared"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has the problem {{ $labels.code }}"
+          description: Run edgenode status for the details and the remedy.
       - alert: EdgenodeKeepsNothing
         expr: edgenode_store_writable == 0
         for: 5m
@@ -195,6 +206,22 @@ groups:
         annotations:
           summary: Site {{ $labels.site }} has not reported for an hour
           description: Its link or its nodes are down. If the site is retired, run edgenode site remove or edgenode fleet forget.
+      - alert: EdgenodeSiteProblem
+        expr: >-
+          max by (site, code) (edgenode_site_problem{severity=~"error|critical|fatal",
+          code!~"node_cloned|clock_ahead|clock_behind|rollout_failed"})
+          unless on (site) edgenode_site_up == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Site {{ $labels.site }} has the problem {{ $labels.code }}
+          description: edgenode fleet shows the details and the remedy.
+      - alert: EdgenodeSiteAlarm
+        expr: max by (site, code) (edgenode_site_problem{severity="event"})
+        labels: {severity: warning}
+        annotations:
+          summary: Site {{ $labels.site }} has raised the alarm {{ $labels.code }}
+          description: edgenode site alarms shows it, and clears it with --seen.
       - alert: EdgenodeSiteCloned
         expr: max by (site) (edgenode_site_cloned) == 1
         for: 10m
