@@ -3,7 +3,7 @@ extension ProblemCatalog {
         title: "What the head office observes",
         codes: [
             .nodeOffline, .nodeCloned, .siteRenamed, .clockAhead, .clockBehind, .timeZoneDiffers,
-            .nodeSuspended, .nodeRefused, .problemsOmitted, .alarmsOmitted, .olderNodeAlarm,
+            .nodeSuspended, .nodeRefused, .siteRolledBack, .problemsOmitted, .alarmsOmitted, .olderNodeAlarm,
         ])
 }
 
@@ -85,6 +85,15 @@ extension ProblemCode {
             forget {key:shell}
             """,
         isPublic: true)
+
+    package static let siteRolledBack = ProblemCode(
+        "site_rolled_back", .error,
+        summary: "a site was rolled back on its own",
+        text: "rollout {subject} was rolled back at the site: {reason}",
+        remedy: """
+            at the head office, roll out a fixed build, or roll back all sites with edgenode rollout rollback \
+            {subject:shell}
+            """)
 
     package static let problemsOmitted = ProblemCode(
         "problems_omitted", .warning,

@@ -43,11 +43,15 @@ extension FleetStatus.Site {
     }
 
     private var rolloutProblems: [Problem] {
-        let failures = rollouts.sorted { $0.key < $1.key }.compactMap { name, progress -> Problem? in
-            guard progress.state == .failed else { return nil }
-            return Problem(.rolloutFailed, subject: name, ["reason": progress.detail ?? "see the node's log"])
+        let problems = rollouts.sorted { $0.key < $1.key }.compactMap { name, progress -> Problem? in
+            let reason = progress.detail ?? "see the node's log"
+            switch progress.state {
+            case .failed: return Problem(.rolloutFailed, subject: name, ["reason": reason])
+            case .rolledBack: return Problem(.siteRolledBack, subject: name, ["reason": reason])
+            default: return nil
+            }
         }
-        return failures.map { $0.worded(for: siteNode(named: "NODE")) }
+        return problems.map { $0.worded(for: siteNode(named: "NODE")) }
     }
 
     private func siteNode(named node: String) -> Problem.SiteNode? {
