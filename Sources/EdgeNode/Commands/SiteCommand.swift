@@ -106,7 +106,7 @@ struct SiteCommand: AsyncParsableCommand {
     }
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the sites and the pending tokens.")
+        static let configuration = CommandConfiguration(abstract: "List the sites and the valid tokens.")
 
         @OptionGroup var options: FleetOptions
 
@@ -118,7 +118,7 @@ struct SiteCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show a site's settings, nodes, pending tokens and problems.")
+            abstract: "Show a site's settings, nodes, valid tokens and problems.")
 
         @Argument(help: "The site's name.") var name: String
         @OptionGroup var options: FleetOptions

@@ -160,11 +160,19 @@ enum SiteText {
         ).paragraph
     }
 
+    /// A reusable token stays valid after a node has joined with it, but no machine may be waiting for it.
     private static func table(_ tokens: [SiteListing.Token]) -> [String] {
+        let pending = table(tokens.filter { $0.uses == 0 }, heading: "pending token")
+        let used = table(tokens.filter { $0.uses > 0 }, heading: "used token")
+        guard !used.isEmpty else { return pending }
+        return pending + used + ["A used token can enroll more nodes until it expires or you revoke it."]
+    }
+
+    private static func table(_ tokens: [SiteListing.Token], heading: String) -> [String] {
         Table(
             tokens, in: .text,
             [
-                .plain("pending token") { $0.id },
+                .plain(heading) { $0.id },
                 .plain("site") { $0.site.isEmpty ? "-" : $0.site },
                 .plain("kind") { kind(of: $0) },
                 .plain("uses") { "\($0.uses)" },
