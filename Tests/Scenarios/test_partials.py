@@ -1,6 +1,7 @@
 """A neighbor's unfinished download saves the WAN link its bytes (Sources/Cache/sources.md)."""
 
 import http.client
+import json
 import os
 import shutil
 import threading
@@ -98,6 +99,9 @@ class Offers(PartialScenario):
             file.write(bytes(100))
         self.assertLessEqual(self.cost(other), REST + 1)
         self.assertIn("is damaged at byte", holder.log)
+        [layer] = json.loads(other.command("why", f"{REGISTRY}/app:1", "--json").stdout)["fetches"]
+        self.assertEqual((layer["reason"], layer["senders"][0]["name"]), ("partial", "n0"))
+        self.assertIn("n0 had part of it from an unfinished download", layer["explanation"])
         self.assertNotIn("mismatch", other.log)
 
     def test_wrong_bytes_fail_no_pull_and_are_withdrawn(self):

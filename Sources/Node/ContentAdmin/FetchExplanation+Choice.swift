@@ -35,6 +35,16 @@ extension FetchExplanation {
         switch reason {
         case .noHolder: return ("no_holder", "No reachable peer was known to have it.")
         case .followed:
+            // The sender was not known to have it all. If a complete source sent the rest, its download had stopped.
+            let rest = senders.dropFirst().first { source in
+                source.node == nil || choice.ranking.contains { $0.id == source }
+            }
+            if let rest {
+                return (
+                    "partial",
+                    "The peer \(sender) had part of it from an unfinished download, and \(name(rest)) sent the rest."
+                )
+            }
             return (
                 "followed",
                 "This node followed the download of \(sender), which had not announced it as complete."

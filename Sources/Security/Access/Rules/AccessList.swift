@@ -37,6 +37,11 @@ public struct AccessList: Sendable, Equatable {
         }
     }
 
+    /// False for a registry to which pushes are passed on.
+    var isHosted: Bool {
+        if case .pushThrough = scope { false } else { true }
+    }
+
     /// Everyone whom the list names.
     package var members: [AccessRule.Audience] { readers + pushers.filter { !readers.contains($0) } }
 

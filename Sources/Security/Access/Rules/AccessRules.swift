@@ -212,22 +212,28 @@ public final class AccessRules: AccessControl {
     }
 
     /// Lists who may read some content, in the terms of the matching rules: `user:alice`, `not token:ci`, and
-    /// then everyone else.
+    /// then `everybody else`. If nobody is excluded, the list is `everybody`.
     package func audience(of resource: AccessResource, _ access: Visibility) -> [String] {
         guard let content = CompiledAccess.Content(resource) else { return [] }
-        var audience: [String] = []
+        // Hosted content is private, also before it is pushed.
+        let isHosted = settings.lists.contains { $0.isHosted && $0.covers(resource) }
+        let isPrivate = isHosted || access == .private
+        var verdicts: [(who: AccessRule.Audience, isGiven: Bool)] = []
         let rules = authorizer.summary
         for location in CompiledAccess(rules).locations(speakingOf: content) {
             let rule = rules[location]
-            let isGiven = rule.grant.includes(access == .private ? .private : .public)
-            let who = rule.who.map(\.text)
-            if rule.who.contains(.anyone) {
-                return audience + (isGiven ? [audience.isEmpty ? "everybody" : "everybody else"] : [])
+            let isGiven = rule.grant.includes(isPrivate ? .private : .public)
+            // The first rule that names a client decides.
+            for who in rule.who where !verdicts.contains(where: { $0.who == who }) {
+                verdicts.append((who, isGiven))
             }
-            audience += isGiven ? who : who.map { "not \($0)" }
+            if rule.who.contains(.anyone) { break }
         }
-        if access == .public { audience.append(audience.isEmpty ? "everybody" : "everybody else") }
-        return audience
+        let isOpen = verdicts.first { $0.who == .anyone }?.isGiven ?? !isPrivate
+        verdicts.removeAll { $0.who == .anyone }
+        if isOpen, verdicts.allSatisfy(\.isGiven) { return ["everybody"] }
+        let named = verdicts.map { ($0.isGiven ? "" : "not ") + $0.who.text }
+        return named + (isOpen ? ["everybody else"] : [])
     }
 
     /// Returns whether some client may pull the content: an anonymous one, an existing user or token, or one with a
