@@ -29,6 +29,31 @@ import Testing
         #expect(usage?.savedBytes == saved)
     }
 
+    @Test func contentForOtherZonesCountsOnce() {
+        var sender = Self.node(served: 0, link: 5000 + 20_000)
+        sender.bytesToOtherZones = 20_000
+        let receiver = Self.node(served: 60_000, link: 20_000)
+        #expect(WANUsage([sender])?.savedBytes == 15_000)
+        #expect(WANUsage([sender])?.linkBytes == 25_000)
+        #expect(WANUsage([receiver])?.savedBytes == 40_000)
+        let fleet = WANUsage(ofFleet: [sender, receiver])
+        #expect(fleet?.servedBytes == 60_000)
+        #expect(fleet?.savedBytes == 35_000)
+    }
+
+    @Test func contentCountsOnlyAsFarAsItWasWritten() {
+        #expect(WANUsage(linkBytes: 100, toClients: 0, toOtherZones: 9000).savedBytes == 100)
+    }
+
+    @Test(arguments: [nil, 20_000] as [Int64?])
+    func aReportHasTheContentForOtherZones(bytes: Int64?) throws {
+        var report = NodeReport(name: "node", site: SiteIdentity(name: "shop-a"), interval: .seconds(30))
+        report.sections = ReportSections()
+        report.health.bytesToOtherZones = bytes
+        let signed = SignedReport(report, key: try NodeKey.generate())
+        #expect(try SignedReport(parsing: signed.bytes).report == report)
+    }
+
     @Test(arguments: [nil, 85_000] as [Int64?])
     func aReportHasTheTrafficAndItsPeriod(link: Int64?) throws {
         var report = NodeReport(name: "node", site: SiteIdentity(name: "shop-a"), interval: .seconds(30))

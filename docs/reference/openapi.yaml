@@ -1583,6 +1583,7 @@ components:
         store_bytes: {type: integer, description: The size of the store.}
         store_limit: {type: integer, description: How large the store can grow.}
         served_bytes: {type: integer, description: The bytes served to clients.}
+        bytes_to_other_zones: {type: integer, description: The content bytes sent to members of other zones. Absent if there were none.}
         wan_bytes: {type: integer, description: The content bytes received over the WAN.}
         link_bytes: {type: integer, description: "All WAN traffic, in both directions. Absent for release 0.4.0 and earlier."}
         uptime_seconds: {type: integer, description: The period that the byte counts cover. Absent for release 0.4.0 and earlier.}
@@ -1856,7 +1857,7 @@ components:
 
     SiteToken:
       type: object
-      description: A token that can still enroll a node.
+      description: A token that can still enroll a node. A reusable one is listed after it has been used too.
       required: [id, site, imaging, expires, single_use, uses]
       properties:
         id: {type: string, description: The ID by which the token is revoked.}
@@ -2436,7 +2437,8 @@ components:
           description: The fraction of content responses that needed no upstream. Absent before the first response.
         bytes_saved:
           type: integer
-          description: The bytes served to clients minus `link_bytes`, but at least 0.
+          description: The bytes served to clients and to other zones, minus the rest of `link_bytes`, but at least 0.
+        bytes_to_other_zones: {type: integer, description: The content bytes sent to members of other zones. Absent if there were none.}
         link_bytes: {type: integer, description: "All WAN traffic, in both directions."}
         received:
           type: array
@@ -2728,8 +2730,8 @@ components:
           type: string
           description: >-
             Why the first sender was chosen: `no_holder`, `only_holder`, `neighbor`, `soonest`, `nearest`, `shared`, `followed`,
-            `outpaced`, `zone_order`, `metered`, `limited`, `failed_recently`, `fallback`, `copy` or `no_peers`. Without senders, it is
-            `other_image` or `unknown`.
+            `partial`, `outpaced`, `zone_order`, `metered`, `limited`, `failed_recently`, `fallback`, `copy` or `no_peers`. Without
+            senders, it is `other_image` or `unknown`.
         explanation: {type: string, description: The reason as a sentence.}
         order:
           type: array

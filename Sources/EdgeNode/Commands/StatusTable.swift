@@ -152,8 +152,9 @@ enum StatusTable {
     }
 
     private static func saved(_ traffic: Traffic) -> String {
-        let served = ByteSize.rounded(Int64(traffic.servedBytes))
-        return "\(ByteSize.rounded(Int64(traffic.bytesSaved))) of \(served) served to clients"
+        let served = ByteSize.rounded(Int64(traffic.servedBytes + (traffic.bytesToOtherZones ?? 0)))
+        let receivers = traffic.bytesToOtherZones == nil ? "clients" : "clients and other zones"
+        return "\(ByteSize.rounded(Int64(traffic.bytesSaved))) of \(served) served to \(receivers)"
     }
 
     private static func uptime(_ seconds: Int) -> String {

@@ -176,6 +176,7 @@ struct FleetComponents: Sendable {
         health.storeLimit = storeLimit
         health.storeBytes = node.notReadyBecause == nil ? node.store.bytes : nil
         health.servedBytes = Int64(report.traffic.servedBytes)
+        health.bytesToOtherZones = report.traffic.bytesToOtherZones.map(Int64.init)
         health.wanBytes = report.traffic.lineBytes.map(Int64.init)
         health.linkBytes = report.traffic.linkBytes.map(Int64.init)
         health.uptimeSeconds = node.uptimeSeconds

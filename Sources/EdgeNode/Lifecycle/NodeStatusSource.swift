@@ -52,6 +52,7 @@ final class NodeStatusSource: StatusSource {
         name = serving.configuration.node.shownName
         if let cluster {
             persistent.metrics.peers.set { cluster.peers }
+            persistent.metrics.toOtherZones.set { cluster.bytesToOtherZones }
             persistent.metrics.gossip.set { cluster.gossipCounts }
         }
         output.logger("cluster").problems.watch(.node("shared keys")) { [weak cluster] in

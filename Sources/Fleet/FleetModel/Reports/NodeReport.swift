@@ -11,6 +11,8 @@ package struct NodeReport: Sendable, Equatable {
         /// How large the store can grow.
         package var storeLimit: Int64?
         package var servedBytes: Int64?
+        /// The content sent to members of other zones. Nil if there was none, and from release 0.5.0 and earlier.
+        package var bytesToOtherZones: Int64?
         /// The content received over the WAN.
         package var wanBytes: Int64?
         /// All WAN traffic, in both directions. Nil from release 0.4.0 and earlier, as is `uptimeSeconds`.
@@ -91,6 +93,7 @@ extension SignedReport {
             var shortened = report
             shortened.sections?.addCauses(of: report.health.failedPulls)
             if detailLimit == 0, report.sections != nil { shortened.sections = ReportSections() }
+            shortened.sections?.addTraffic(of: report.health)
             let room = bodyLimit - Self.encode(shortened, key.id, detailLimit).count
             shortened.sections?.addProblems(of: report.health, room: max(room, Self.leastProblemRoom))
             body = Self.encode(shortened, key.id, detailLimit)
@@ -230,6 +233,7 @@ extension SignedReport {
             var sections = try ReportSections(from: &reader)
             sections.moveProblems(to: &report.health)
             sections.takeCauses(for: &report.health.failedPulls)
+            sections.moveTraffic(to: &report.health)
             report.sections = sections
         }
         self.init(report: report, node: node, bytes: bytes)

@@ -16,7 +16,7 @@ package struct ReportSections: Sendable, Equatable {
 
     package init() {}
 
-    /// A missing section is unknown, since a report that is too long keeps only those with its problems.
+    /// A missing section is unknown, since a report that is too long keeps only those with its problems and its traffic.
     package subscript(tag: Tag) -> [UInt8]? {
         get { blocks[tag] }
         set { blocks[tag] = newValue }

@@ -1,35 +1,49 @@
-/// The WAN traffic of one or more nodes, and what they have saved (docs/bandwidth.md).
+/// The WAN traffic of a node, a site or the fleet, and what it has saved (docs/bandwidth.md).
+///
+/// The saving is the content that the nodes have served, less the traffic that they have spent on it. Content for a
+/// member of another zone is served by its sender, and is traffic that its receiver spends.
 package struct WANUsage: Sendable, Equatable {
     /// The bytes on the link, in both directions.
-    package private(set) var linkBytes: Int64
-    /// The content bytes served to clients.
+    package let linkBytes: Int64
+    /// The content bytes served to clients and to members of other zones.
     package private(set) var servedBytes: Int64
+    /// The bytes on the link without the content served to members of other zones.
+    package let spentBytes: Int64
     /// Whether a node has reported only the content that it received, as release 0.4.0 does.
     package private(set) var isPartial = false
     /// The longest period that a node's counters cover, if all nodes have reported theirs.
     package private(set) var seconds: Int?
 
-    package init(linkBytes: Int64, servedBytes: Int64) {
+    package init(linkBytes: Int64, toClients: Int64, toOtherZones: Int64 = 0) {
+        // A reply counts as content before it is written, and also if its connection then fails.
+        let sent = min(toOtherZones, linkBytes)
         self.linkBytes = linkBytes
-        self.servedBytes = servedBytes
+        servedBytes = toClients + sent
+        spentBytes = linkBytes - sent
     }
 
-    /// Adds up the reports of some nodes. Returns nil if none has figures.
+    /// Adds up the reports of a site's nodes. Returns nil if none has figures.
     package init?(_ nodes: [NodeReport.Health]) {
         let counts = nodes.compactMap { $0.linkBytes ?? $0.wanBytes }
         guard !counts.isEmpty else { return nil }
-        linkBytes = counts.reduce(0, +)
-        servedBytes = nodes.compactMap(\.servedBytes).reduce(0, +)
+        self.init(
+            linkBytes: counts.reduce(0, +), toClients: nodes.compactMap(\.servedBytes).reduce(0, +),
+            toOtherZones: nodes.compactMap(\.bytesToOtherZones).reduce(0, +))
         isPartial = nodes.contains { $0.linkBytes == nil }
         let uptimes = nodes.compactMap(\.uptimeSeconds)
         seconds = uptimes.count == nodes.count ? uptimes.max() : nil
     }
 
-    /// What the clients would have downloaded without the nodes, less the traffic on the link. It is 0 if the link has
-    /// carried more, and nil if part of that traffic is unknown.
+    /// Adds up the reports of several sites. Content that one sends to another counts once, at its receiver.
+    package init?(ofFleet nodes: [NodeReport.Health]) {
+        self.init(nodes)
+        servedBytes = nodes.compactMap(\.servedBytes).reduce(0, +)
+    }
+
+    /// It is 0 if more was spent than served, and nil if part of the traffic is unknown.
     package var savedBytes: Int64? { isPartial ? nil : mostSavedBytes }
     /// The same, or an upper bound if part of the traffic is unknown.
-    package var mostSavedBytes: Int64 { max(0, servedBytes - linkBytes) }
+    package var mostSavedBytes: Int64 { max(0, servedBytes - spentBytes) }
 
     /// Returns the traffic on the link with its period, such as "85 KiB in 20m".
     package func text(size: (Int64) -> String, time: (Int) -> String) -> String {

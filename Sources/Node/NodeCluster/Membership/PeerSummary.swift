@@ -160,6 +160,17 @@ extension ClusterRuntime: ClusterAdministration {
         }
     }
 
+    /// The content bytes sent to each member of another zone.
+    package var bytesToOtherZones: [NodeID: UInt64] {
+        let moved = network.counters.peers
+        let ownZone = gossip.credentials.zone
+        var sent: [NodeID: UInt64] = [:]
+        for member in gossip.members where member.zone != ownZone {
+            if let bytes = moved[member.node]?.bytesOut, bytes > 0 { sent[member.node] = bytes }
+        }
+        return sent
+    }
+
     package func survival() async -> NodeStatus.Survival? { await survey.value?.figure() }
 
     /// The gossip counters for the metrics.

@@ -71,7 +71,7 @@ public final class FleetMetricsFamily: Metric {
         }
         bySite(
             "edgenode_site_saved_bytes",
-            "Bytes served to the site's clients minus its WAN traffic, but at least 0; an upper bound if a node runs release 0.4.0."
+            "Bytes served to the site's clients and to other zones minus its other WAN traffic, but at least 0; an upper bound if a node runs release 0.4.0."
         ) {
             $0.usage?.mostSavedBytes
         }

@@ -31,6 +31,7 @@ public final class Metrics: MetricGroup {
     public let received: ReceivedBytes
     public let linkReceived: LabeledCounter<TrafficSource>
     public let linkSent: LabeledCounter<TrafficSource>
+    package let toOtherZones = OtherZoneBytes()
 
     public let warming = WarmingMetricsFamily()
     public let fleet = FleetMetricsFamily()

@@ -13,6 +13,8 @@ public struct Traffic: Sendable, Codable, Equatable {
     public var hitRate: Double?
     /// See `WANUsage.savedBytes`.
     public var bytesSaved: Int
+    /// The content bytes sent to members of other zones. Nil if there were none.
+    public var bytesToOtherZones: Int?
     /// All WAN traffic, in both directions. Release 0.4.0 and earlier do not report it.
     public var linkBytes: Int?
     /// The content bytes received, by source. Older nodes do not report them.
@@ -55,8 +57,9 @@ public struct Traffic: Sendable, Codable, Equatable {
         unverified = metrics.content.unverified.value
         let all = metrics.front.hits.total
         hitRate = all == 0 ? nil : Double(all - metrics.front.hits.value(.upstream)) / Double(all)
-        let usage = WANUsage(
-            linkBytes: Int64(metrics.bandwidth.link.total), servedBytes: Int64(metrics.front.bytes.total))
+        let usage = metrics.usage
+        let sentToZones = metrics.toOtherZones.total
+        bytesToOtherZones = sentToZones > 0 ? sentToZones : nil
         bytesSaved = Int(usage.savedBytes ?? 0)
         linkBytes = Int(usage.linkBytes)
         lineBytes = metrics.received.overWAN
@@ -88,4 +91,13 @@ extension Traffic {
 
     /// The bytes received from peers in the same zone, or nil if the node does not report them.
     public var neighbourBytes: Int? { received?.first { $0.from == TrafficSource.neighbour.label }?.bytes }
+}
+
+extension Metrics {
+    /// The traffic and the saving since the node started.
+    package var usage: WANUsage {
+        WANUsage(
+            linkBytes: Int64(bandwidth.link.total), toClients: Int64(front.bytes.total),
+            toOtherZones: Int64(toOtherZones.total))
+    }
 }

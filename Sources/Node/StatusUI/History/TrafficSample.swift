@@ -3,9 +3,9 @@ import StatusReport
 
 /// A node's traffic during an interval, and the size of its store at the end of the interval.
 package struct TrafficSample: Sendable, Equatable {
-    /// The content bytes served to clients.
+    /// The content bytes served to clients and to members of other zones.
     package var served: UInt64 = 0
-    /// The WAN traffic in both directions. The samples of release 0.4.0 have only the content received.
+    /// The other WAN traffic, in both directions. The samples of release 0.4.0 have only the content received.
     package var line: UInt64 = 0
     package var answers: UInt64 = 0
     /// The number of responses that needed no upstream.
@@ -17,7 +17,7 @@ package struct TrafficSample: Sendable, Equatable {
     package init() {}
 
     package var saved: Int64 {
-        WANUsage(linkBytes: Int64(clamping: line), servedBytes: Int64(clamping: served)).savedBytes ?? 0
+        WANUsage(linkBytes: Int64(clamping: line), toClients: Int64(clamping: served)).savedBytes ?? 0
     }
 
     /// Adds the increase since `before`. A decrease is ignored, because concurrent samples may arrive out of
@@ -41,8 +41,9 @@ package struct TrafficSample: Sendable, Equatable {
 extension TrafficSample {
     /// The counts since the start of the process.
     package init(_ status: NodeStatus.Store, _ metrics: Metrics) {
-        served = UInt64(clamping: metrics.front.bytes.total)
-        line = UInt64(clamping: metrics.bandwidth.link.total)
+        let usage = metrics.usage
+        served = UInt64(clamping: usage.servedBytes)
+        line = UInt64(clamping: usage.spentBytes)
         answers = UInt64(clamping: metrics.front.hits.total)
         hits = UInt64(clamping: metrics.front.hits.total - metrics.front.hits.value(.upstream))
         stored = UInt64(clamping: status.bytes)

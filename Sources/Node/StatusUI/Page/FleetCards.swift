@@ -28,10 +28,12 @@ enum FleetCards {
     static func savings(_ sites: [FleetStatus.Site], sentToPeers: Int64?) -> String {
         let known = sites.filter { $0.usage?.savedBytes != nil }
         var figures = sites.contains { $0.usage != nil } ? partial : unreported
-        if let usage = WANUsage(known.flatMap(\.nodes).compactMap(\.health)), let saved = usage.savedBytes {
+        if let usage = WANUsage(ofFleet: known.flatMap(\.nodes).compactMap(\.health)),
+            let saved = usage.savedBytes
+        {
             figures = """
                 <p class="big">\(Markup.bytes(saved)) <small>saved</small></p>
-                <p>\(Markup.bytes(usage.servedBytes)) served at sites<br>\(Markup.bytes(usage.linkBytes)) over their links</p>
+                <p>\(Markup.bytes(usage.servedBytes)) served at sites<br>\(Markup.bytes(usage.spentBytes)) over their links</p>
                 <p class="soft">\(known.count) of \(pluralize(sites.count, "site")), since their nodes started</p>
                 """
         }

@@ -101,6 +101,8 @@ struct StatusPage {
             all.answers == 0
             ? "No responses to clients"
             : "\(all.answers) responses, \(all.hits * 100 / all.answers) % cache hits"
+        let zones =
+            report.traffic.bytesToOtherZones == nil ? "" : ". Content sent to other zones counts as served."
         // A head office serves its sites over their links, so its own saving would contradict the fleet's.
         let figure =
             fleet.showsSavings
@@ -112,7 +114,7 @@ struct StatusPage {
             \(chart.html)
             <p><span class="key served"></span>\(size(all.served)) served<br><span class="key line"></span>\
             \(size(all.line)) over the WAN</p>
-            <p class="soft">\(hits)</p></article>
+            <p class="soft">\(hits)\(zones)</p></article>
             """
     }
 
