@@ -9,7 +9,7 @@ from harness import Scenario, token, token_table, wait_until
 from layer_updates import APP, metric
 from rollouts import FAST, RolloutScenario, key_of, site_of
 from test_site_inventory import InventoryScenario
-from upstreams import Image
+from upstreams import Image, Server
 
 MIB = 1 << 20
 
@@ -94,3 +94,15 @@ class Audiences(Scenario):
             self.expect(node.ask("GET", f"/v2/{registry}/app/manifests/1"), anonymous)
             for name in "app", "app:1", "app:2":
                 self.assertRegex(node.command("why", f"{registry}/{name}").stdout, rf"granted to +{audience}\n")
+
+
+class Unknowns(Scenario):
+    def test_an_unreadable_store_is_not_shown_as_empty(self):
+        node = self.node("")
+        status = json.loads(node.ask("GET", "/api/v1/status").body)
+        problem = {"code": "store_unreadable", "severity": "fatal", "subject": "", "facts": {}, "text": "cannot read the store", "remedy": ""}
+        status["node"] |= {"not_ready_because": problem["text"], "active_problems": [problem]}
+        broken = self.serve(Server())
+        broken.answer = lambda request: (200, {"Content-Type": "application/json"}, json.dumps(status).encode())
+        for command in ["status"], ["top", "--count", "1"]:
+            self.assertRegex(node.command(*command, "--url", broken.url, check=False).stdout, r"\nstore +unknown\n")

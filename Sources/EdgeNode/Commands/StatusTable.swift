@@ -21,12 +21,7 @@ enum StatusTable {
         return [
             ("node", "edgenode \(node.version), up \(uptime(node.uptimeSeconds))"),
             ("ready", node.notReadyBecause.map { "no: \($0)" } ?? "yes"),
-            (
-                "store",
-                "\(ByteSize.rounded(node.store.bytes))"
-                    + (node.store.capacity > 0 ? " of \(ByteSize.rounded(node.store.capacity))" : "")
-                    + ", \(pluralize(node.store.objects, "object")), \(pluralize(node.store.references, "name"))"
-            ),
+            ("store", store(of: node)),
             (
                 "evicted",
                 "\(pluralize(node.store.evictedObjects, "object")), \(ByteSize.rounded(node.store.evictedBytes))"
@@ -149,6 +144,14 @@ enum StatusTable {
     static func rollout(_ name: String, _ progress: RolloutProgress) -> String {
         "\(name): \(progress.summary(time: WarmProgress.time))"
             + (progress.activeRevision.map { "; revision \($0) is active" } ?? "")
+    }
+
+    static func store(of node: NodeStatus) -> String {
+        guard node.isStoreKnown else { return "unknown" }
+        let store = node.store
+        let capacity = store.capacity > 0 ? " of \(ByteSize.rounded(store.capacity))" : ""
+        return "\(ByteSize.rounded(store.bytes))\(capacity), \(pluralize(store.objects, "object")), "
+            + pluralize(store.references, "name")
     }
 
     private static func saved(_ traffic: Traffic) -> String {

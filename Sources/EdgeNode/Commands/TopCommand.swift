@@ -76,9 +76,7 @@ enum TopTable {
             "\(pluralize(traffic.connections, "connection")), \(pluralize(traffic.requestsInFlight, "request")), hit rate "
                 + (traffic.hitRate.map { "\(($0 * 1000).rounded() / 10) %" } ?? "-")
                 + ", saved \(ByteSize.rounded(Int64(traffic.bytesSaved)))",
-            "store \(ByteSize.rounded(node.store.bytes))"
-                + (node.store.capacity > 0 ? " of \(ByteSize.rounded(node.store.capacity))" : "")
-                + ", \(pluralize(node.store.objects, "object")), \(pluralize(node.store.references, "name"))",
+            "store \(StatusTable.store(of: node))",
         ]
         if let words = traffic.lineWords(ByteSize.rounded) {
             let limit = traffic.lineLimit.map { " (limit \(ByteRate.text(Int64($0))))" } ?? ""

@@ -265,6 +265,9 @@ public struct NodeStatus: Sendable, Codable, Equatable {
 
     public typealias InFlight = TransferStatus
 
+    /// False if the store cannot be read. The figures in `store` are then 0.
+    package var isStoreKnown: Bool { !(activeProblems ?? []).contains { $0.has(.storeUnreadable) } }
+
     /// The content bytes sent to peers, or nil if none were.
     package var bytesSentToPeers: Int64? {
         let sent = (peers ?? []).reduce(Int64(0)) { $0 &+ Int64(clamping: $1.sentBytes) }

@@ -136,6 +136,9 @@ struct StatusPage {
     }
 
     private var store: String {
+        guard report.node.isStoreKnown else {
+            return "<article><h2>Store</h2><p>Its size is unknown.</p></article>"
+        }
         let store = report.node.store
         let limit = store.capacity == 0 ? "" : " <small>of \(Markup.bytes(store.capacity))</small>"
         let free = store.diskFreeBytes.map { "<p>\(Markup.bytes($0)) free on its disk</p>" } ?? ""
