@@ -32,6 +32,7 @@ SCENARIOS = {
     "client-names": ["test_site_names.Names.test_released_names_and_certificates_apply"],
     "client-script-2": ["test_attested_images.Site.test_the_stored_version_of_a_script_is_read"],
     "containerd-hosts": ["test_containerd_hosts.Files.test_released_blocks_are_removed"],
+    "containerd-report": ["test_containerd_sidecar.Sidecar.test_reports_of_other_releases_are_shown"],
     "credential-hashes": ["test_pull_secrets.SavedCredentials.test_old_hashes_of_a_release_last_only_for_kept_images"],
     "fleet-replicas": [
         "test_head_office.Restored.test_the_released_backup_is_restored",

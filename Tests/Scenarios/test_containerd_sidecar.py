@@ -6,10 +6,12 @@ import shutil
 import subprocess
 import time
 import tomllib
+from pathlib import Path
 
 from harness import PROGRAM, wait_until
 from test_containerd_hosts import CORP, EXISTING, MIRRORS, V2, V3, Machine
 
+RELEASED = Path(__file__).parents[1] / "Data/releases/containerd-report/report.json"
 BLOCK = "# BEGIN edgenode"
 PEM = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
 
@@ -141,6 +143,27 @@ class Sidecar(Machine):
         self.write("../containerd.toml", generated)
         self.wait_for_report()
         self.assertIsNone(self.probe())
+
+    def test_reports_of_other_releases_are_shown(self):
+        report, released = self.shared / "report.json", json.loads(RELEASED.read_text())
+        self.edge.environment["CONTAINERD_REPORT"] = str(report)
+        self.edge.configure("")
+        self.edge.start()
+        without_codes = {key: value for key, value in released.items() if key != "codes"}
+        later = released | {"codes": [{"code": "containerd_of_a_later_release", "subject": "", "facts": {}}]}
+        for content, code in (released, "containerd_path_unset"), (without_codes, "containerd_unclassified"), (later, "containerd_unclassified"):
+            report.write_text(json.dumps(content))
+            status = json.loads(self.edge.command("status", "--json").stdout)["node"]
+            self.assertEqual([problem["code"] for problem in status["active_problems"]], [code])
+            [check] = status["checks"]
+            self.assertEqual(check["summary"], "not fully configured")
+            self.assertIn(released["problems"][0], check["problem"])
+
+        self.write("../config.toml", "version = 2")
+        report.unlink()
+        self.start()
+        self.wait_for_report("config_path is not set")
+        self.assertEqual(json.loads(report.read_text().replace("\\/", "/").replace(str(self.etc), "/etc/containerd"))["codes"], released["codes"])
 
     def test_a_missing_or_stale_report_is_unknown(self):
         report = self.shared / "report.json"

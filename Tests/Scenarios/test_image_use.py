@@ -2,6 +2,7 @@
 
 import json
 import random
+from typing import Any
 
 from harness import Node, wait_until
 from hosted_images import APP as HOSTED
@@ -48,6 +49,24 @@ class KeptTags(RolloutScenario):
 
     def test_a_kept_tag_survives_its_deletion_behind_a_parent(self) -> None:
         self.check_deletion(has_parent=True)
+
+    def test_each_missing_image_is_a_problem_until_a_reload_removes_it(self) -> None:
+        source = self.upstream(self.registry(Image("kept")))
+        node = self.node(f'{source}[keep]\nimages = ["{APP}:v1", "{APP}:v8", "{APP}:v9"]\n')
+
+        def status() -> dict[str, Any]:
+            return dict(json.loads(node.command("status", "--json", check=False).stdout)["node"])
+
+        def expect(*tags: str) -> None:
+            expected = [("keep_image_missing", f"{APP}:{tag}") for tag in tags]
+            wait_until(lambda: [(one["code"], one["subject"]) for one in status()["active_problems"]] == expected, f"the status has {expected}")
+
+        expect("v8", "v9")
+        self.assertEqual([text.split()[0] for text in status()["keep"]["problems"]], [f"{APP}:v8", f"{APP}:v9"])
+        for settings, tags in (f'[keep]\nimages = ["{APP}:v9"]\n', ["v9"]), ("", []):
+            node.configure(source + settings)
+            node.command("reload")
+            expect(*tags)
 
 
 class Eviction(RolloutScenario):

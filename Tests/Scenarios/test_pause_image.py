@@ -49,7 +49,7 @@ class PauseImage(RolloutScenario):
             node.start()
             wait_until(lambda node=node: "1 of 1 images" in node.command("status").stdout, "the pause image is stored")
             self.assertEqual(pins(node), [f"oci/{repository}@{image.digest}"])
-            self.assertNotIn("keep:", node.command("status").stdout)
+            self.assertEqual(json.loads(node.command("status", "--json").stdout)["node"]["keep"]["problems"], [])
 
     def test_every_failure_is_listed_except_for_imported_images(self) -> None:
         node = self.watching_node()
@@ -58,7 +58,7 @@ class PauseImage(RolloutScenario):
         self.containers = imported + [{"image": f"registry.test/{name}:1"} for name in ("kiosk", "till")]
         node.start()
         wait_until(lambda: "1 of 3 images in use are stored; 2 imported" in node.command("status").stdout, "all images were tried")
-        problems = [line.split()[2] for line in node.command("status").stdout.splitlines() if line.startswith("PROBLEM")]
+        problems = [line.split()[1] for line in node.command("status").stdout.splitlines() if line.startswith("PROBLEM")]
         self.assertEqual(problems, ["registry.test/kiosk:1", "registry.test/till:1"])
         self.containers = imported
         wait_until(lambda: "1 of 1 images in use are stored; 3 imported" in node.command("status").stdout, "the pods are gone")
