@@ -109,7 +109,7 @@ let cache: [Target] = [
         "GoProxyCore",
         [
             "Support", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "GoModule",
-            "Access", "Logging", "NIOCore", "FeatureSettings",
+            "Access", "Logging", "NIOCore", "FeatureSettings", "Problems",
         ]),
     library(
         "GoGit",
@@ -162,6 +162,7 @@ let cache: [Target] = [
         [
             "Support", "Deflate", "GoModule", "Bandwidth", "HTTPFront", "Upstream", "ChunkStore",
             "PullThrough", "StatusReport", "Prefetch", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
+            "Problems",
         ], compact),
     library(
         "Selectors",
@@ -180,12 +181,14 @@ let hosted: [Target] = [
         "BucketStore",
         [
             "Support", "Upstream", "ChunkStore", "PullThrough", "HostedLog", "ObjectStorage", "Logging",
+            "Problems",
         ], compact),
     library("Retention", ["Support", "OCI", "Routing", "HostedLog"]),
     library(
         "Webhooks",
         [
             "Support", "Upstream", "StatusReport", "HostedLog", "DequeModule", "Logging", "FeatureSettings",
+            "Problems",
         ], compact),
     library(
         "Replication",
@@ -193,7 +196,7 @@ let hosted: [Target] = [
             "Support", "Gossip", "Holds", "Bandwidth", "Upstream", "ChunkStore", "PeerExchange",
             "PullThrough", "OCI",
             "GoModule", "Routing", "GoProxyCore", "RegistryCore", "HostedLog", "ObjectStorage", "BucketStore",
-            "Logging",
+            "Logging", "Problems",
         ]),
     library(
         "Hosting",
@@ -232,7 +235,7 @@ let security: [Target] = [
         "Identity",
         [
             "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "PeerExchange", "PullThrough",
-            "Access", "Logging", "NIOPosix", "FeatureSettings",
+            "Access", "Logging", "NIOPosix", "FeatureSettings", "Problems",
         ], compact),
     library(
         "ContentPolicy",
@@ -244,7 +247,7 @@ let security: [Target] = [
 
 let fleet: [Target] = [
     library("FleetModel", ["Support", "Problems", "Gossip", "Bandwidth", "OCI"]),
-    library("FleetPlan", ["Support", "Gossip", "Bandwidth", "FleetModel"]),
+    library("FleetPlan", ["Support", "Gossip", "Bandwidth", "FleetModel", "Problems"]),
     library("FleetUpgrade", ["Support", "Certificates", "OCI"], compact),
     library(
         "FleetPack",
@@ -277,7 +280,7 @@ let fleet: [Target] = [
             "GoModule", "PullThrough", "Access", "RegistryCore", "DeltaTransfer", "Prefetch", "Workloads",
             "HostedLog", "Replication", "Hosting", "StatusReport", "NodeConfig", "FleetModel", "FleetPlan",
             "FleetPack", "FleetSite", "Logging", "NIOCore",
-            "AutoTLS", "FeatureSettings", "Routing",
+            "AutoTLS", "FeatureSettings", "Routing", "Problems",
         ], compact),
     library(
         "FleetSiteJoin",
@@ -291,7 +294,7 @@ let fleet: [Target] = [
         "HeadOfficeChart",
         [
             "Support", "AutoTLS", "Certificates", "FleetModel", "FleetHeadOffice", "NodeConfig",
-            "NodeEnvironment", "NodeCluster", "StatusReport", "Workloads",
+            "NodeEnvironment", "NodeCluster", "StatusReport", "Workloads", "Problems",
         ]),
     library(
         "HeadOfficeSetup",
@@ -299,7 +302,7 @@ let fleet: [Target] = [
             "Support", "HTTPFront", "Gossip", "PullThrough", "AutoTLS", "Certificates", "FleetModel",
             "NodeConfig",
             "NodeEnvironment", "NodeCluster", "NIOCore", "FleetHeadOffice", "FleetSite", "PeerExchange",
-            "Logging",
+            "Logging", "Problems",
         ], compact),
 ]
 
@@ -392,7 +395,7 @@ let topLevel: [Target] = [
             "Support", "Bandwidth", "NIOCore", "Prefetch", "HTTPFront", "Upstream", "ChunkStore",
             "PeerExchange", "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport",
             "GoProxyCore", "GoGit", "OCIClient", "RegistryCore", "DeltaTransfer", "HostedLog", "Replication",
-            "Hosting", "Logging", "FeatureSettings",
+            "Hosting", "Logging", "FeatureSettings", "Problems",
         ]),
     program(
         "EdgeNode",

@@ -53,7 +53,7 @@ struct InventoryConvergenceTests {
             }
             let merge = InventoryMerge(other.index.inventory, into: index)
             index.merge(merge.change)
-            return merge.alarms
+            return merge.alarms.map(\.description)
         }
     }
 

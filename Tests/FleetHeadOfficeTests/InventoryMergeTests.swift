@@ -121,6 +121,6 @@ struct InventoryMergeTests {
         let merge = InventoryMerge(try read("second.jsonl"), into: InventoryIndex(try read("first.jsonl")))
         let site = try #require(merge.index.directory.sites["shop"])
         #expect(site.labels == ["region=north", "ring=late"] && site.timeZone == "Europe/Paris")
-        #expect(merge.alarms.map { $0.contains("Europe/Oslo") } == [true])
+        #expect(merge.alarms.map { $0.text.contains("Europe/Oslo") } == [true])
     }
 }

@@ -53,7 +53,7 @@ extension TestOffice {
     private mutating func commit(_ records: Inventory) -> [String] {
         let result = InventoryMerge(records, into: index)
         index = result.index
-        return result.alarms
+        return result.alarms.map(\.description)
     }
 
     fileprivate mutating func open(_ site: String) throws { try enroll("\(site)-1", try apply(.add, site)) }

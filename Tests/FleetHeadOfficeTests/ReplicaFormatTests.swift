@@ -39,7 +39,7 @@ struct ReplicaFormatTests {
         let own: ReplicaSummary = try read("summary.json")
         let known = try #require(own.rollouts["till"])
         for summary in try mutations(of: "summary.json", as: ReplicaSummary.self) {
-            _ = summary.failover.obstacle(for: own.failover)
+            _ = summary.failover.obstacle(for: own.failover, name: "b")
             for version in summary.rollouts.values {
                 let relations: [Bool] = [version < known, version == known, version > known]
                 #expect(relations.filter { $0 }.count == 1)
@@ -83,8 +83,8 @@ struct ReplicaFormatTests {
         let own = (try read("summary.json") as ReplicaSummary).failover
         var (local, single) = (own, own)
         (local.isLoopback, single.isReplicated) = (true, false)
-        #expect(own.obstacle(for: own) == nil)
-        #expect(local.obstacle(for: own)?.contains("node.listen") == true)
-        #expect(single.obstacle(for: own)?.contains("replicas = 2") == true)
+        #expect(own.obstacle(for: own, name: "b") == nil)
+        #expect(local.obstacle(for: own, name: "b")?.remedy.contains("node.listen") == true)
+        #expect(single.obstacle(for: own, name: "b")?.remedy.contains("replicas = 2") == true)
     }
 }

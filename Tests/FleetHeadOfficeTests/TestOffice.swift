@@ -28,7 +28,7 @@ struct TestOffice {
     mutating func pull(from other: TestOffice) -> [String] {
         let merge = InventoryMerge(other.index.inventory, into: index)
         index.merge(merge.change)
-        return merge.alarms
+        return merge.alarms.map(\.description)
     }
 
     /// Returns the secret of the token that the change has issued, or else an empty string.

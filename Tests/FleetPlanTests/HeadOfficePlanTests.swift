@@ -87,7 +87,7 @@ struct HeadOfficePlanTests {
         try second.create(6)
         let change = first.plan.merge(try #require(second.list), second.record)
         #expect(change.list?.revision == 3 && change.list?.content == Builds(app: 6).content)
-        #expect(change.notes.first?.contains("has two revisions 2") == true)
+        #expect(change.conflict?.text.contains("has two revisions 2") == true)
     }
 
     @Test(arguments: [
@@ -113,8 +113,8 @@ struct HeadOfficePlanTests {
         }
         try run(own, at: &first)
         try run(other, at: &second)
-        let notes = first.plan.merge(try #require(second.list), second.record).notes
-        #expect(note.isEmpty ? notes.isEmpty : notes.first?.contains(note) == true, "\(notes)")
+        let conflict = first.plan.merge(try #require(second.list), second.record).conflict?.description
+        #expect(note.isEmpty ? conflict == nil : conflict?.contains(note) == true, "\(conflict ?? "none")")
     }
 
     @Test func aRecoveredCandidateWaitsForTheOperator() throws {

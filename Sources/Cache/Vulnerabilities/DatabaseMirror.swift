@@ -4,6 +4,7 @@ import FeatureSettings
 import Logging
 import NIOPosix
 import Prefetch
+import Problems
 import PullThrough
 import StatusReport
 import Support
@@ -17,6 +18,7 @@ import struct FoundationEssentials.Date
 package final class DatabaseMirror: Sendable {
     /// The name in the store of the database in use, and the prefix of those that bundles have brought.
     private static let (currentName, importedPrefix) = ("vulndb/go", "vulndb/imported/")
+    package static let checkName = "vulndb"
     /// The delay after a failure doubles, because each attempt may download the whole database.
     private static let backoff = Backoff(initial: .seconds(4), maximum: .seconds(3600))
     /// In seconds.
@@ -42,27 +44,32 @@ package final class DatabaseMirror: Sendable {
         await importStored()
     }
 
-    package func check(_ settings: VulnDBSettings) -> NodeStatus.Check {
-        let reason = failure.value.map { "; the last update failed: \($0)" } ?? ""
+    package var check: NodeStatus.Check {
         guard let database = database.value else {
-            return NodeStatus.Check(
-                name: "vulndb", summary: "no database yet",
-                problem: "the node has no vulnerability database yet" + reason)
+            return NodeStatus.Check(name: Self.checkName, summary: "no database yet")
         }
-        let age = Date.now.timeIntervalSince(database.modified)
-        let days =
-            age < -Self.clockTolerance ? "dated in the future" : "\(max(0, Int(age / 86_400))) days old"
-        var problem: String?
-        if age < -Self.clockTolerance {
-            problem = "the vulnerability database is \(days); check the clock of this node"
-        } else if .seconds(age) > settings.maxAge {
-            problem = "the vulnerability database is \(days), which exceeds vulndb.max_age"
-        }
+        let age = Self.ageInDays(of: database).map { "\($0) days old" } ?? "dated in the future"
+        let note = failure.value == nil ? "" : ", the last update failed"
         return NodeStatus.Check(
-            name: "vulndb",
-            summary: "\(database.count) entries, \(days)"
-                + (reason.isEmpty ? "" : ", the last update failed"),
-            problem: problem.map { $0 + reason })
+            name: Self.checkName, summary: "\(database.count) entries, \(age)\(note)")
+    }
+
+    /// A failed update is no problem as long as the database is recent enough.
+    package func problem(_ settings: VulnDBSettings) -> Problem? {
+        guard let database = database.value else {
+            return failure.value.map { Problem(.vulndbDownloadFailed, ["reason": $0]) }
+                ?? Problem(.vulndbMissing)
+        }
+        guard let days = Self.ageInDays(of: database) else { return Problem(.vulndbDatedInFuture) }
+        guard .seconds(Date.now.timeIntervalSince(database.modified)) > settings.maxAge else { return nil }
+        guard let reason = failure.value else { return Problem(.vulndbOutdated, ["days": "\(days)"]) }
+        return Problem(.vulndbUpdateFailed, ["days": "\(days)", "reason": reason])
+    }
+
+    /// Returns nil if the database is dated in the future.
+    private static func ageInDays(of database: VulnerabilityDatabase) -> Int? {
+        let age = Date.now.timeIntervalSince(database.modified)
+        return age < -clockTolerance ? nil : max(0, Int(age / 86_400))
     }
 
     /// Updates the database until the task is cancelled.

@@ -39,10 +39,10 @@ struct HeadOfficeSync {
             next = try await reconciler.apply(values.sites)
             appliedSites = values.sites
         } catch {
-            next.problems = ["\(error)"]
+            next.noteFailure("\(error)")
         }
         do { try await applyTokens() } catch {
-            next.problems.insert("the previous tokens stay valid: \(error)", at: 0)
+            next.noteFailureOfTokens("\(error)")
         }
         do {
             if next != report { try await file.save(json: next) }

@@ -59,7 +59,8 @@ enum FleetText {
                 "Otherwise run: sudo edgenode fleet reject ID",
             ]
         }
-        return lines + [recovery.refusalProblem, recovery.notice].compactMap(\.self).flatMap { ["", $0] }
+        return lines
+            + [recovery.refusalProblem?.description, recovery.notice].compactMap(\.self).flatMap { ["", $0] }
     }
 
     static func rollouts(_ rollouts: [FleetStatus.Summary]) -> [String] {

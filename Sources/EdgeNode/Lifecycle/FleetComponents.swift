@@ -155,7 +155,7 @@ struct FleetComponents: Sendable {
     func complete(_ status: inout NodeStatus) async {
         let rollouts = await service.site.progress
         let problems =
-            await service.problems + [parts.persistent.profiles.problem.value].compactMap(\.self)
+            await service.site.problems + [parts.persistent.profiles.problem.value].compactMap(\.self)
             + [parts.persistent.settings.problem.value].compactMap(\.self)
         let (failedPulls, recovery) = (clients.failedPulls, service.recoveryNotice)
         if !rollouts.isEmpty || !problems.isEmpty || failedPulls?.isEmpty == false || recovery != nil {

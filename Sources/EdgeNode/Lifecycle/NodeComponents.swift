@@ -13,6 +13,7 @@ import FleetSiteJoin
 import Glibc
 import Gossip
 import HTTPFront
+import HeadOfficeChart
 import HeadOfficeSetup
 import Hosting
 import Logging
@@ -43,6 +44,7 @@ final class NodeComponents: Sendable {
     let metrics: Metrics
     let status: NodeStatusSource
     let health: HostedHealthMonitor
+    private let accessProblems: AccessProblems
     private let fleet: FleetComponents
     let persistent: PersistentComponents
     private let auditFile: FileAuditLog?
@@ -180,6 +182,10 @@ final class NodeComponents: Sendable {
         fleet: FleetComponents,
         auditFile: FileAuditLog?
     ) {
+        accessProblems = AccessProblems(
+            mirror: persistent.contentPolicy.mirror, logger: persistent.output.logger("access"))
+        accessProblems.follow(serving.configuration, identity: serving.clients.accessControls.identity)
+        HeadOfficeReport.watchProblems(logger: persistent.output.logger("fleet"))
         health = HostedHealthMonitor(
             persistent.hosting.content, configuration: serving.configuration, cluster: persistent.cluster,
             logger: persistent.output.logger("hosting"))
@@ -355,6 +361,7 @@ final class NodeComponents: Sendable {
         memberFront.withLock { $0 = nil }
         persistent.names.follow(next.configuration, over: next.transport)
         status.follows(next.upstreams)
+        accessProblems.follow(next.configuration, identity: next.clients.accessControls.identity)
         persistent.output.problems.setEnrollment(next.configuration.siteNode)
         fleet.configure(next, persistent)
         succeeds.yield(next)

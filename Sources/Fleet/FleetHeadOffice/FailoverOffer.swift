@@ -1,3 +1,5 @@
+import Problems
+
 /// The settings that decide whether sites can use one head office node in place of another.
 struct FailoverOffer: Codable, Sendable {
     /// Nil if the node has no TLS certificate.
@@ -12,18 +14,14 @@ struct FailoverOffer: Codable, Sendable {
     /// A difference is reported, but does not prevent failover. Nil from release 0.4.0.
     var settings: SharedSettings?
 
-    /// Returns why the sites of the node with the offer `own` cannot use this one, or nil.
-    func obstacle(for own: FailoverOffer) -> String? {
-        if url == nil || isLoopback && !own.isLoopback {
-            return
-                "it has no HTTPS address that sites can reach; check its node.listen, and see edgenode tls grants"
-        }
-        if hosted != own.hosted {
-            return "give both nodes the same registry.hosts, [[registry.hosted]] and [[go.hosted]]"
-        }
+    /// Returns why the sites of the node with the offer `own` cannot use the node `name`, whose offer this is.
+    func obstacle(for own: FailoverOffer, name: String) -> Problem? {
+        let isReachable = url != nil && (!isLoopback || own.isLoopback)
+        guard isReachable else { return Problem(.failoverWithoutAddress, subject: name) }
+        if hosted != own.hosted { return Problem(.failoverTablesDiffer, subject: name) }
         if own.limitsSites == true, limitsSites != true {
-            return "it lets sites pull all hosted content; set access.site_scope = \"rollouts\" there too"
+            return Problem(.failoverScopeDiffers, subject: name)
         }
-        return isReplicated && own.isReplicated ? nil : "set replicas = 2 in the hosted tables of both nodes"
+        return isReplicated && own.isReplicated ? nil : Problem(.failoverWithoutReplicas, subject: name)
     }
 }

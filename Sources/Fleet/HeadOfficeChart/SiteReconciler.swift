@@ -3,7 +3,7 @@ import FleetModel
 import NodeEnvironment
 import Support
 
-/// Applies the sites in the chart's values to the inventory. It never removes a site. Its methods block.
+/// Applies the sites in the chart's values to the site list. It never removes a site. Its methods block.
 package struct SiteReconciler {
     /// Sends a change to the running node. Without one, it lists the inventory.
     package typealias Send = (SiteChange?) async throws -> SiteListing
@@ -52,8 +52,8 @@ package struct SiteReconciler {
         var next = applied ?? [:]
         var report = HeadOfficeReport(sites: sites.count)
         for site in sites {
-            if let problem = await apply(site, to: &next[site.name]) {
-                report.problems.append("site \(site.name): \(problem)")
+            if let reason = await apply(site, to: &next[site.name]) {
+                report.noteFailure(reason, ofSite: site.name)
             }
         }
         let unlisted = Set(next.keys).subtracting(sites.map(\.name))
@@ -68,7 +68,7 @@ package struct SiteReconciler {
         return report
     }
 
-    /// Returns the problem, if there is one.
+    /// Returns the reason if the site could not be applied.
     private mutating func apply(_ site: HeadOfficeValues.Site, to previous: inout Applied?) async -> String? {
         let secret: String
         do { secret = try site.secret(in: secretDirectory) } catch { return error.message }

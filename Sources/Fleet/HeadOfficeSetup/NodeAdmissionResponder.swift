@@ -8,6 +8,7 @@ import NIOCore
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import Problems
 import PullThrough
 import Support
 
@@ -49,11 +50,10 @@ package struct NodeAdmissionResponder: Responder {
                     AuditEvent(
                         .site, host, client: request.client,
                         reason: "join of the head office node \(join.key) with token \(token)"))
-                let alarm =
-                    "a machine at \(request.client ?? "an unknown address") has joined the head office as \(host) with "
-                    + "token \(token), and has received the keys of the CA and the cluster; if it is not yours, run "
-                    + "edgenode cluster revoke \(join.key), and replace those keys (docs/sites.md)"
-                logger.critical("\(alarm)")
+                logger.problems.record(
+                    Problem(
+                        .headOfficeNodeJoined, subject: host,
+                        ["address": request.client ?? "an unknown address", "token": token, "key": join.key]))
                 return .json(try JSONCoding.encode(admission))
             } catch let refusal as NodeInvitations.Refusal {
                 // Unknown tokens are not recorded, so that strangers cannot fill the log.

@@ -1,6 +1,7 @@
 import ChunkStore
 import Logging
 import ObjectStorage
+import Problems
 import PullThrough
 import Support
 import Synchronization
@@ -82,12 +83,10 @@ package final class BucketStore: Sendable {
     }
 
     /// Describes a lifecycle rule that removes hosted content, if there is one.
-    package func lifecycleProblem() async throws -> String? {
+    package func lifecycleProblem() async throws -> Problem? {
         try await bucket.lifecycleRules(for: [Self.blobs, Self.log, Self.version.key]).first(
             where: \.removesObjects
-        ).map {
-            "the lifecycle rule \"\($0.name)\" expires or archives objects in \(bucket.location), which loses hosted content; exclude the prefix from that rule, and run `edgenode verify`"
-        }
+        ).map { Problem(.bucketLifecycleRule, subject: "\(bucket.location)", ["rule": $0.name]) }
     }
 
     /// Whether a key has the exact form of a blob, a marker, a cached layer or a lock.

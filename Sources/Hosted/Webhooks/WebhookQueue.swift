@@ -1,5 +1,6 @@
 import DequeModule
 import Logging
+import Problems
 import Support
 import Synchronization
 
@@ -22,18 +23,20 @@ final class WebhookQueue: Sendable {
         /// Whether the file is known to match the memory and to end with a complete line.
         var isAppendable = false
         var removed = 0
-        var isFailing = false
-        /// Whether events were dropped since the queue was last empty.
-        var hasOverflowed = false
     }
 
+    let problems: WebhookProblems
     private let file: QueueFile
     private let logger: Logger
     private let memory = Mutex(Memory())
     /// Locked only on `thread`.
     private let disk = Mutex(Disk())
 
-    init(_ file: QueueFile, logger: Logger) { (self.file, self.logger) = (file, logger) }
+    init(_ file: QueueFile, logger: Logger) {
+        self.file = file
+        self.logger = logger
+        problems = WebhookProblems(ofEndpoint: file.name, logger: logger)
+    }
 
     /// The number of queued events, and of those dropped since the start.
     var counts: (queued: Int, dropped: Int) { memory.withLock { ($0.messages.count, $0.dropped) } }
@@ -64,7 +67,7 @@ final class WebhookQueue: Sendable {
                 disk.withLock { apply(adding: added, limit: limit, delivered: delivered, &$0) }
             }
         } catch {
-            logger.critical("failed to queue events for the webhook \(file.name): \(error)")
+            logger.problems.record(Problem(.webhookEventLost, ["reason": "\(error)"]))
         }
     }
 
@@ -85,12 +88,13 @@ final class WebhookQueue: Sendable {
             memory.dropped += excess
             return (removed, excess, memory.messages.count)
         }
-        if dropped > 0, !disk.hasOverflowed {
-            logger.critical(
-                "dropping the oldest events of the webhook \(file.name), because \(limit) are queued; fix the endpoint or raise `max_queued`"
-            )
+        if dropped > 0 {
+            problems.update {
+                $0.overflow = Problem(.webhookQueueFull, subject: file.name, ["limit": "\(limit)"])
+            }
+        } else if count == 0 {
+            problems.update { $0.overflow = nil }
         }
-        disk.hasOverflowed = count > 0 && (disk.hasOverflowed || dropped > 0)
         // A file that could not be read must not be overwritten.
         if disk.isLoaded { save(added, removed, count: count, &disk) }
         memory.withLock { exchange(&$0.arrival, with: OneShot()) }.fulfil(())
@@ -104,13 +108,13 @@ final class WebhookQueue: Sendable {
                 memory.dropped += corrupt
             }
             if corrupt > 0 {
-                logger.critical(
-                    "lost events of the webhook \(file.name): \(file.path) has corrupt lines (\(corrupt)); check dmesg"
-                )
+                logger.problems.record(
+                    Problem(
+                        .webhookQueueCorrupt, subject: file.name, ["file": file.path, "count": "\(corrupt)"]))
             }
             disk.isLoaded = true
         } catch {
-            report(error, &disk)
+            report(error)
         }
     }
 
@@ -123,18 +127,17 @@ final class WebhookQueue: Sendable {
         }
         do {
             try file.replace(with: memory.withLock { $0.messages })
-            (disk.isAppendable, disk.removed, disk.isFailing) = (true, 0, false)
+            disk.isAppendable = true
+            disk.removed = 0
+            problems.update { $0.storage = nil }
         } catch {
             // A compaction that fails loses nothing.
-            if !disk.isAppendable { report(error, &disk) }
+            if !disk.isAppendable { report(error) }
         }
     }
 
-    private func report(_ error: QueueFile.Failure, _ disk: inout Disk) {
-        guard !disk.isFailing else { return }
-        disk.isFailing = true
-        logger.critical(
-            "cannot store the events of the webhook \(file.name), so undelivered ones are lost when this process exits: \(error)"
-        )
+    private func report(_ error: QueueFile.Failure) {
+        let problem = Problem(.webhookQueueUnwritable, subject: file.name, ["reason": "\(error)"])
+        problems.update { $0.storage = problem }
     }
 }

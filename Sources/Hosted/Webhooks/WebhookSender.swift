@@ -1,5 +1,6 @@
 import FeatureSettings
 import Logging
+import Problems
 import StatusReport
 import Support
 import Synchronization
@@ -15,7 +16,6 @@ final class WebhookSender: Sendable {
         let start = ContinuousClock.now
         var backoff = Backoff(initial: .seconds(1), maximum: .seconds(60))
         var nextAttempt = ContinuousClock.now
-        var hasRaisedAlarm = false
     }
 
     private struct State {
@@ -94,23 +94,22 @@ final class WebhookSender: Sendable {
     }
 
     private func noteFailure(_ reason: String, of endpoint: WebhookEndpoint) {
-        let (isFirst, raisesAlarm) = state.withLock { state in
+        let (isFirst, isLasting) = state.withLock { state in
+            let isFirst = state.outage == nil
             var outage = state.outage ?? Outage()
             outage.nextAttempt = .now + outage.backoff.next()
-            let raisesAlarm = !outage.hasRaisedAlarm && .now >= outage.start + endpoint.alarmAfter
-            if raisesAlarm { outage.hasRaisedAlarm = true }
-            defer { (state.outage, state.failures) = (outage, state.failures + 1) }
-            return (state.outage == nil, raisesAlarm)
+            state.outage = outage
+            state.failures += 1
+            return (isFirst, ContinuousClock.now >= outage.start + endpoint.alarmAfter)
         }
-        if raisesAlarm {
-            logger.critical(
-                "deliveries to the webhook \(name) keep failing: \(reason); check the endpoint (queued events: \(queue.counts.queued))"
-            )
-        } else {
-            logger.log(
+        guard isLasting else {
+            return logger.log(
                 level: isFirst ? .warning : .debug,
                 "delivery to the webhook \(name) failed and will be retried: \(reason)")
         }
+        let problem = Problem(
+            .webhookFailing, subject: name, ["reason": reason, "queued": "\(queue.counts.queued)"])
+        queue.problems.update { $0.delivery = problem }
     }
 
     private func noteDelivery() {
@@ -118,6 +117,7 @@ final class WebhookSender: Sendable {
             state.delivered += 1
             return state.outage.take()
         }
+        queue.problems.update { $0.delivery = nil }
         if outage != nil { logger.notice("the webhook \(name) accepts events again") }
     }
 }

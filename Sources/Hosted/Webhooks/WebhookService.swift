@@ -1,6 +1,7 @@
 import FeatureSettings
 import HostedLog
 import Logging
+import Problems
 import StatusReport
 import Synchronization
 import Upstream
@@ -38,6 +39,9 @@ package final class WebhookService: Sendable {
                 state.senders[name] = WebhookSender(
                     QueueFile(directory: directory, name: name), logger: logger)
             }
+            for (name, sender) in state.senders {
+                sender.queue.problems.update { $0.isConfigured = endpoints.contains { $0.name == name } }
+            }
             defer { state.endpoints = endpoints }
             return state.endpoints.filter { last in !endpoints.contains { $0.name == last.name } }
                 .compactMap { state.senders[$0.name]?.counts }
@@ -65,7 +69,7 @@ package final class WebhookService: Sendable {
         for var event in WebhookEvent.events(for: changes) {
             (event.details.node, event.details.user) = (node, user)
             do { messages.append((event, try event.message(at: now))) } catch {
-                logger.critical("failed to encode a webhook event: \(error)")
+                logger.problems.record(Problem(.webhookEventLost, ["reason": "\(error)"]))
             }
         }
         for (endpoint, sender) in active {

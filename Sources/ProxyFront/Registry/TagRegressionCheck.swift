@@ -1,5 +1,6 @@
 import ChunkStore
 import Logging
+import Problems
 import PullThrough
 import Replication
 import Support
@@ -34,9 +35,10 @@ final class TagRegressionCheck: Sendable {
         }
         let name = cached.name.text.drop { $0 != "/" }.dropFirst()
         if isNew {
-            logger.critical(
-                "\(Upstream.displayName(upstream)) has lost the last push of \(name), as after a restore from a backup. This node keeps the tag at \(cached.digest); push it there again, or run `edgenode rm \(name)` here to accept the older state"
-            )
+            logger.problems.record(
+                Problem(
+                    .upstreamLostPush, subject: String(name),
+                    ["upstream": Upstream.displayName(upstream), "digest": "\(cached.digest)"]))
         }
         throw .upstream(.unusable(upstream: upstream, reason: "it has lost the last push of \(name)"))
     }

@@ -2,6 +2,7 @@ import ChunkStore
 import FeatureSettings
 import GoModule
 import Logging
+import Problems
 import PullThrough
 import Support
 import Synchronization
@@ -228,7 +229,8 @@ package final class SumDB: Sendable {
         case let failure as UpstreamFailure: return .upstream(failure)
         case let error as SumDBError:
             if error.isSecurityIncident {
-                logger.critical("ALARM: \(configuration.name): \(error)")
+                logger.problems.record(
+                    Problem(.sumdbForked, subject: configuration.name, ["reason": "\(error)"]))
                 audit.record(AuditEvent(.policy, configuration.name, reason: "\(error)"))
             } else {
                 logger.error("\(configuration.name) sent a response that failed verification: \(error)")

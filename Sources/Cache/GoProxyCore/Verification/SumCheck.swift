@@ -1,6 +1,7 @@
 import ChunkStore
 import GoModule
 import Logging
+import Problems
 import PullThrough
 import Support
 import Upstream
@@ -69,8 +70,8 @@ package struct SumCheck: Sendable {
         origin: Origin
     ) async throws -> Verification {
         if case .invalid(let reason) = record {
-            logger.critical(
-                "ALARM: the checksum database's response for \(module) failed verification: \(reason)")
+            logger.problems.record(
+                Problem(.sumdbResponseInvalid, subject: "\(module)", ["reason": "\(reason)"]))
         }
         let line = GoSumLine(module: module, subject: resource.kind == .zip ? .zip : .goMod, hash: found)
         let verdict: SumVerdict
@@ -96,11 +97,18 @@ package struct SumCheck: Sendable {
             return .pinnedAtFirstSight
         case .unverified(let reason): return unverified(resource, reason)
         case .mismatch(let expected):
-            let remedy =
+            let name = resource.name.text
+            let event =
                 record == nil
-                ? ". If the version was changed on purpose, run on the node: edgenode rm --forget-checksum \(module)"
-                : ""
-            throw mismatch(resource, expected, found: found, origin: origin, remedy: remedy)
+                ? Problem(
+                    .pinnedChecksumMismatch, subject: name,
+                    ["origin": "\(origin)", "found": "\(found)", "reason": expected, "module": "\(module)"])
+                : Problem(
+                    .checksumMismatch, subject: name,
+                    ["origin": "\(origin)", "found": "\(found)", "reason": expected])
+            recordMismatch(resource, expected, found: found, origin: origin)
+            logger.problems.record(event)
+            throw FetchFailure.mismatch(event.description)
         }
     }
 
@@ -126,17 +134,12 @@ package struct SumCheck: Sendable {
         return .unverified
     }
 
-    private func mismatch(
-        _ resource: GoResource, _ expected: String, found: ModuleHash, origin: Origin, remedy: String
-    ) -> FetchFailure {
+    private func recordMismatch(_ resource: GoResource, _ expected: String, found: ModuleHash, origin: Origin)
+    {
         metrics.mismatches.add()
         audit.record(
             AuditEvent(
                 .policy, resource.name.text, reason: "mismatch, dropped: \(expected)",
                 origin: origin.text, digest: found.description))
-        let what =
-            "SECURITY ERROR: \(resource.name) from \(origin) has the checksum \(found), but \(expected); the download was discarded\(remedy)"
-        logger.critical("ALARM: \(what)")
-        return .mismatch(what)
     }
 }

@@ -1,5 +1,6 @@
 import FleetModel
 import Gossip
+import Problems
 import Support
 
 /// Issues receipts, and merges those that nodes return (docs/backup.md).
@@ -61,10 +62,7 @@ extension EnrollmentService {
         }
         if !removed.isEmpty {
             let names = removed.values.map(\.value.node.name).sorted().joined(separator: ", ")
-            let alarm =
-                "a receipt lists nodes that were removed after it was issued, and they stay removed: \(names); "
-                + "to admit one again, join it with a token from edgenode site token"
-            logger.critical("\(alarm)")
+            logger.problems.record(Problem(.receiptListsRemovedNodes, ["nodes": names]))
         }
         let after = store.read { $0 }
         let returned = unknown.filter { after.member(key: $1.value.node.key)?.key == $0 }.map(\.value.value)

@@ -3,6 +3,7 @@ import FleetModel
 import FleetSite
 import Glibc
 import Logging
+import Problems
 import Support
 import Synchronization
 
@@ -27,18 +28,16 @@ package final class InventoryStore: SiteLogins, InventorySource {
 
     package init(directory: String, logger: Logger) async {
         let file = StateFile("\(directory)/inventory.jsonl")
-        var (inventory, failure) = (Inventory(), String?.none)
+        var inventory = Inventory()
+        var problem: Problem?
         do {
             if let bytes = try await file.load() { inventory = try Inventory(parsing: bytes) }
         } catch {
-            let message =
-                "cannot read the site list \(file.path): \(error); "
-                + "repair the file or restore it from a backup, then restart the node"
-            logger.critical("\(message)")
-            failure = message
+            problem = Problem(.siteListUnreadable, ["file": file.path, "reason": "\(error)"])
         }
+        logger.problems.set(problem, for: .node("site list"))
         self.file = file
-        self.failure = failure
+        failure = problem?.description
         self.logger = logger
         refusals = await RefusalStore(directory: directory, logger: logger)
         recovery = await RecoveryStore(directory: directory, logger: logger)
@@ -76,13 +75,13 @@ package final class InventoryStore: SiteLogins, InventorySource {
 
     /// Merges the records that `body` returns in the same way.
     func merge(_ body: (InventoryIndex) throws -> Inventory) async throws {
-        var alarms: [String] = []
+        var alarms: [Problem] = []
         try await save { index in
             let merge = InventoryMerge(try body(index), into: index)
             alarms = merge.alarms
             return merge.change
         }
-        for alarm in alarms { logger.critical("\(alarm)") }
+        for alarm in alarms { logger.problems.record(alarm) }
     }
 
     /// Returns the site's name and the node's key for a node's bearer token.

@@ -1,6 +1,7 @@
 import FleetModel
 import FoundationEssentials
 import Logging
+import Problems
 import Support
 
 /// The refused nodes of a head office, the time of its last restore, and the alarms about both.
@@ -100,33 +101,26 @@ final class RefusalStore: Sendable {
         let refused = list.status(now: now).filter {
             $0.awaited && now - (list.entries[$0.key]?.first ?? now) >= 3000
         }
-        let messages: [String] = alarms.update { alarms in
-            var messages: [String] = []
+        let due: [Problem] = alarms.update { alarms in
+            var due: [Problem] = []
             if now >= alarms.next, !alarms.returned.isEmpty {
-                let names = Self.list(exchange(&alarms.returned, with: []))
+                let names = exchange(&alarms.returned, with: [])
                 alarms.next = now + 60_000
-                messages.append(
-                    "nodes that the site list lacked have returned with their receipts: \(names); check them with "
-                        + "edgenode site list, and remove any that was removed after the backup")
+                due.append(Problem(.nodesReturned, ["nodes": names.abbreviatedList(limit: 10)]))
             }
             // There is only one, so that a stream of new keys cannot displace other alarms.
             if !alarms.hasNamedRefused, let problem = Self.problem(with: refused) {
                 alarms.hasNamedRefused = true
-                messages.append(problem)
+                due.append(problem)
             }
-            return messages
+            return due
         }
-        for message in messages { logger.critical("\(message)") }
+        for alarm in due { logger.problems.record(alarm) }
     }
 
-    static func problem(with refused: [FleetStatus.RefusedNode]) -> String? {
+    static func problem(with refused: [FleetStatus.RefusedNode]) -> Problem? {
         let names = refused.filter(\.awaited).map { "\($0.name) of \($0.site)" }
         guard !names.isEmpty else { return nil }
-        return "nodes that the restored site list lacks are refused, and rollouts wait for them: "
-            + "\(list(names)); see edgenode fleet"
-    }
-
-    private static func list(_ names: [String]) -> String {
-        names.prefix(10).joined(separator: ", ") + (names.count > 10 ? " and \(names.count - 10) more" : "")
+        return Problem(.nodesRefusedAfterRestore, ["nodes": names.abbreviatedList(limit: 10)])
     }
 }

@@ -5,6 +5,7 @@ import Gossip
 import Logging
 import OCI
 import Prefetch
+import Problems
 import Support
 
 /// Merges the revisions that another head office node has created, or that this node has lost and a site has returned.
@@ -39,17 +40,21 @@ extension RolloutPublisher {
             guard let change = plan.recover(lost) else { return }
             try await adopt(change, as: lost.name)
             guard change.list == lost, !lost.removed, lost.id != plan.current?.id else { return }
-            let missing = try await missingImages(of: lost.namedContent).prefix(5).joined(separator: ", ")
-            logger.critical(
-                "recovered revision \(lost.revision) of rollout \(lost.name) from a site; \(missing.isEmpty ? "" : "push its lost images again (\(missing)), and ")repeat edgenode rollout create if it had --refresh or --canary"
-            )
+            let missing = try await missingImages(of: lost.namedContent)
+            let event =
+                missing.isEmpty
+                ? Problem(.rolloutRecovered, subject: lost.name, ["revision": "\(lost.revision)"])
+                : Problem(
+                    .rolloutRecoveredWithoutImages, subject: lost.name,
+                    ["revision": "\(lost.revision)", "images": missing.abbreviatedList(limit: 5)])
+            logger.problems.record(event)
         }
     }
 
     private func adopt(_ change: HeadOfficePlan.Change, as name: String) async throws {
         try await commit(change, to: name, isMerge: true)
-        refreshFailures[name] = nil
-        for conflict in change.notes { logger.critical("\(conflict)") }
+        refreshProblems[name] = nil
+        if let conflict = change.conflict { logger.problems.record(conflict) }
     }
 
     private func missingImages(of content: Rollout.Content) async throws -> [String] {

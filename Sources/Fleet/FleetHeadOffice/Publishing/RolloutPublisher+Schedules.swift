@@ -2,6 +2,7 @@ import FleetModel
 import FleetPlan
 import FleetSite
 import Logging
+import Problems
 import Support
 
 /// The changes that the head office makes by itself: promotions after canaries, and refreshes.
@@ -48,13 +49,11 @@ extension RolloutPublisher {
         defer { refreshed[name] = now }
         // The tags of a restored node may be older than those of its sites.
         guard plan(for: name).lostList == nil, !hasReturnedList(name) else {
-            refreshFailures[name] =
-                "sites have a newer revision than this node; check its tags, and create the rollout again"
+            refreshProblems[name] = Problem(.rolloutRefreshBlocked, subject: name)
             return
         }
         do { _ = try await publish(name, draft, ChangeContext(author: "refresh")) } catch {
-            if refreshFailures[name] == nil { logger.warning("failed to refresh rollout \(name): \(error)") }
-            refreshFailures[name] = "\(error)"
+            refreshProblems[name] = Problem(.rolloutRefreshFailed, subject: name, ["reason": "\(error)"])
         }
     }
 }

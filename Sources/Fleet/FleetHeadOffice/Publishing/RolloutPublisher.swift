@@ -4,13 +4,17 @@ import FleetSite
 import Gossip
 import Logging
 import Prefetch
+import Problems
+import Routing
 import Support
 
 /// Performs the changes that `HeadOfficePlan` decides for this node's own rollouts: it holds the content, saves the
 /// record and signs the list.
 actor RolloutPublisher {
-    /// The reason why the last scheduled resolution of each rollout failed.
-    var refreshFailures: [String: String] = [:]
+    /// Why the last scheduled resolution of each rollout failed.
+    var refreshProblems: [String: Problem] = [:] {
+        didSet { logger.problems.set(refreshProblems.values.mostSevereFirst, for: .site("rollout refresh")) }
+    }
     var refreshed: [String: ContinuousClock.Instant] = [:]
     /// Access checks read the records on the event loop.
     nonisolated let savedRecords = Watched<[String: PublishedRollout]>([:])
@@ -35,7 +39,8 @@ actor RolloutPublisher {
             let saved = try file.read([String: PublishedRollout].self) ?? [:]
             savedRecords.update { $0 = saved }
         } catch {
-            logger.critical("\(directory)/drafts.json is corrupt; create the rollouts again: \(error)")
+            logger.problems.record(
+                Problem(.rolloutDraftsCorrupt, ["file": "\(directory)/drafts.json", "reason": "\(error)"]))
         }
     }
 
@@ -112,7 +117,7 @@ actor RolloutPublisher {
         let content = try (change.list ?? plan.existing()).content
         await prefetcher.fetchAttachments(of: content.imageReferences, scope: .rootAttachments)
         refreshed[name] = environment.clock.now
-        refreshFailures[name] = nil
+        refreshProblems[name] = nil
         try await commit(change, to: name)
         if let next = change.list, let base = plan.released {
             deltas.start(next, after: base, environment, logger: logger)
@@ -217,15 +222,16 @@ actor RolloutPublisher {
         next[name] = record
         try await file.save(json: next)
         savedRecords.update { [next] in $0 = next }
-        if record == nil { refreshFailures[name] = nil }
+        if record == nil { refreshProblems[name] = nil }
         if record == nil || record?.history.last?.restores != nil { deltas.cancel(name) }
     }
 
     /// Holds the content of all rollouts again, because the store may have been replaced.
     /// Retries until that succeeds, because a reload may add a missing registry.
     func restoreHolds() async {
-        var (pending, isRetry) = (Set(records.keys), false)
+        var pending = Set(records.keys)
         await PeriodicTask.run(clock: environment.clock.monotonic) {
+            var problems: [Problem] = []
             for name in pending {
                 do {
                     try await lock.locked { @Sendable [self] in
@@ -234,18 +240,14 @@ actor RolloutPublisher {
                         try await save(isRemoved ? nil : records[name], for: name)
                     }
                     pending.remove(name)
-                    if isRetry { logger.notice("pinned the content of rollout \(name)") }
+                } catch RegistryDirectoryError.unknown(let registry) {
+                    problems.append(
+                        Problem(.rolloutRegistryUnknown, subject: name, ["registry": "\(registry)"]))
                 } catch {
-                    if Task.isCancelled || isRetry { continue }
-                    let reason = "\(error)".replacing(
-                        "add a [[registry.upstream]] with that name",
-                        with:
-                            "restore its [[registry.hosted]] or [[registry.upstream]] table (edgenode setup writes conf.d/setup.toml), and restart the node"
-                    )
-                    logger.critical("failed to pin the content of rollout \(name), retrying: \(reason)")
+                    problems.append(Problem(.rolloutNotPinned, subject: name, ["reason": "\(error)"]))
                 }
             }
-            isRetry = true
+            if !Task.isCancelled { logger.problems.set(problems, for: .node("rollout pins")) }
             return pending.isEmpty ? nil : .seconds(3)
         }
     }

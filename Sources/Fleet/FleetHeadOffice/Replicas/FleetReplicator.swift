@@ -4,6 +4,7 @@ import Gossip
 import HTTPFront
 import Logging
 import PeerExchange
+import Problems
 import Support
 import Upstream
 
@@ -11,6 +12,7 @@ import Upstream
 /// Each node polls the summaries of the others and pulls the parts that are newer than its own.
 actor FleetReplicator: InventoryReplicator {
     static let path = "/api/v1/fleet/replica"
+    static let problemSource = ProblemSource.site("head office nodes")
     private static let inventoryQuery = "part=inventory&merges=fields"
     private static let byteLimit = 256 << 20
     private static let changeTimeout = Duration.seconds(120)
@@ -36,8 +38,8 @@ actor FleetReplicator: InventoryReplicator {
     /// When the presence of sites was last requested from each peer.
     private var presencePulls: [NodeID: ContinuousClock.Instant] = [:]
     private var reportPulls: [NodeID: ContinuousClock.Instant] = [:]
-    private var failures: [NodeID: String] = [:]
-    private var failoverObstacles: [NodeID: String] = [:]
+    private var failures: [NodeID: Problem] = [:]
+    private var failoverObstacles: [NodeID: Problem] = [:]
     private var differences: [NodeID: String] = [:]
     private var mergedInventories: [NodeID: String] = [:]
     /// Counts the notices of a change from all peers.
@@ -72,20 +74,23 @@ actor FleetReplicator: InventoryReplicator {
     /// Only one of the connected nodes runs scheduled refreshes, because their caches may resolve a tag differently.
     var runsRefreshes: Bool { synchronized.allSatisfy { node.bytes.lexicographicallyPrecedes($0.bytes) } }
 
-    var problems: [String] {
-        let (peers, reachable) = (environment.headOfficePeers, reachablePeers)
-        return peers.compactMap { peer in
+    /// The most important problem with each peer.
+    var problems: [Problem] {
+        let reachable = reachablePeers
+        return environment.headOfficePeers.compactMap { peer in
             let name = peer.name ?? "\(peer.node)"
-            let reason =
-                reachable.contains(peer.node)
-                ? failures[peer.node]
-                : "it is unreachable; start it, or revoke it with edgenode cluster revoke"
-            return reason.map { "sites and rollouts are not replicated with \(name): \($0)" }
-                ?? failoverObstacles[peer.node].map { "sites cannot fail over to \(name): \($0)" }
+            guard reachable.contains(peer.node) else {
+                return Problem(.headOfficeNodeUnreachable, subject: name)
+            }
+            return failures[peer.node] ?? failoverObstacles[peer.node]
                 ?? differences[peer.node].map {
-                    "the head office node \(name) differs in \($0); make the same change on both nodes"
+                    Problem(.headOfficeSettingsDiffer, subject: name, ["settings": $0])
                 }
         }
+    }
+
+    private func name(of peer: NodeID) -> String {
+        environment.headOfficePeers.first { $0.node == peer }?.name ?? "\(peer)"
     }
 
     /// Makes all sites of the head office report again.
@@ -97,7 +102,11 @@ actor FleetReplicator: InventoryReplicator {
     }
 
     func run() async {
-        await PeriodicTask.run(every: .seconds(1), clock: clock) { _ = await pullFromAll() }
+        await PeriodicTask.run(every: .seconds(1), clock: clock) {
+            _ = await pullFromAll()
+            // This logs the start of a problem, even if nobody reads the registry.
+            if !Task.isCancelled { logger.problems.set(problems, for: Self.problemSource) }
+        }
     }
 
     // MARK: changes
@@ -175,13 +184,10 @@ actor FleetReplicator: InventoryReplicator {
             } catch {
                 if Task.isCancelled { return false }
                 let isUnsupported = (error as? Uplink.Refusal).map { $0.kind != .unavailable } ?? false
-                let reason =
+                failures[peer] =
                     isUnsupported
-                    ? "it runs an earlier release, or lacks the cluster roles rollout and private"
-                    : "\(error)"
-                if failures.updateValue(reason, forKey: peer) == nil {
-                    logger.warning("failed to replicate sites and rollouts from \(peer): \(reason)")
-                }
+                    ? Problem(.headOfficeNodeIncompatible, subject: name(of: peer))
+                    : Problem(.headOfficeReplicationFailed, subject: name(of: peer), ["reason": "\(error)"])
                 synchronized.remove(peer)
                 lastCaller = nil
             }
@@ -224,7 +230,7 @@ actor FleetReplicator: InventoryReplicator {
             mergedInventories[peer] = summary.inventory
         }
         let ownOffer = try await office.value.failoverOffer()
-        failoverObstacles[peer] = summary.failover.obstacle(for: ownOffer)
+        failoverObstacles[peer] = summary.failover.obstacle(for: ownOffer, name: name(of: peer))
         differences[peer] = ownOffer.settings?.differences(from: summary.failover.settings)
         let url = failoverObstacles[peer] == nil ? summary.failover.url : nil
         if urls.value["\(peer)"] != url {

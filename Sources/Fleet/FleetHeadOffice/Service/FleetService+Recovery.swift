@@ -5,6 +5,7 @@ import Gossip
 import HTTPFront
 import Logging
 import NIOCore
+import Problems
 import Support
 
 /// After a restore, enrolled sites return what the head office has lost, and an operator decides on it (docs/backup.md).
@@ -110,7 +111,8 @@ extension FleetService {
 
     /// Counts down the window, and drops the changes and refusals that are outdated. Runs until the task is cancelled.
     func watchRecovery() async {
-        var (hasAlarmed, hasFailed) = (false, false)
+        var hasAlarmed = false
+        var hasFailed = false
         var checked = store.generation
         await PeriodicTask.run(every: .seconds(1), clock: clock.monotonic) {
             dropRefusals(afterChange: exchange(&checked, with: store.generation) != checked)
@@ -122,7 +124,7 @@ extension FleetService {
                 let problem = recovery?.refusalProblem
             {
                 hasAlarmed = true
-                logger.critical("\(problem)")
+                logger.problems.record(problem)
             }
             if store.recovery.isOpen { hasAlarmed = false }
             do {

@@ -4,6 +4,7 @@ import FleetSite
 import Gossip
 import Logging
 import Prefetch
+import Problems
 import Support
 
 /// A node's part in the fleet (docs/rollouts.md): the head office's work, and the site's. Any node can be a site,
@@ -43,6 +44,7 @@ package final class FleetService: Sendable {
             directory: directory, publisher: publisher, office: office, logger: logger)
         sessions = PollSessions(site: site, table: table, office: office, replicator: replicator)
         connect()
+        watchProblems()
     }
 
     var environment: FleetEnvironment { site.environment.value }
@@ -61,6 +63,17 @@ package final class FleetService: Sendable {
         RolloutGrants.connect(library, publisher.savedRecords, to: site.environment)
         office.value.enrollment.connect(replicator)
         office.value.inventory.recovery.isUnrestricted.update { $0 = environment.settings.trustsReturns }
+    }
+
+    private func watchProblems() {
+        logger.problems.watch(FleetReplicator.problemSource) { [weak replicator] in
+            await replicator?.problems ?? []
+        }
+        logger.problems.watch(.site("recovery")) { [weak self] in
+            guard let self else { return [] }
+            let refused = RefusalStore.problem(with: refusedNodes).map { [$0] } ?? []
+            return refused + (recovery?.problems ?? [])
+        }
     }
 
     /// Runs until the task is cancelled.
@@ -186,15 +199,5 @@ package final class FleetService: Sendable {
     package func reports(ofSites isIncluded: (String) -> Bool) -> [SignedReport] {
         let peers = environment.headOfficePeers.map(\.node)
         return table.value.reports(ofSites: isIncluded).filter { !peers.contains($0.node) }
-    }
-
-    /// The problems of this node's part in the fleet, apart from failed rollouts.
-    package var problems: [String] {
-        get async {
-            let refreshes = await publisher.refreshFailures.map { "failed to refresh rollout \($0): \($1)" }
-            let refused = RefusalStore.problem(with: refusedNodes).map { [$0] } ?? []
-            let returns = refused + (recovery?.problems ?? [])
-            return (await site.problems + replicator.problems + refreshes + returns).sorted()
-        }
     }
 }

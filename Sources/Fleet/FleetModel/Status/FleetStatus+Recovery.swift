@@ -1,3 +1,4 @@
+import Problems
 import Support
 
 extension FleetStatus {
@@ -37,21 +38,20 @@ extension FleetStatus {
             }
         }
 
-        package var refusalProblem: String? {
-            guard !refused.isEmpty else { return nil }
-            return "recovery is closed, so the changes that these nodes have returned are refused: "
-                + "\(refused.joined(separator: ", ")); if this head office has lost changes, as after a reverted "
-                + "snapshot, run edgenode fleet recover; otherwise a copy of its backup is in use (docs/backup.md)"
+        package var refusalProblem: Problem? {
+            refused.isEmpty
+                ? nil : Problem(.returnedChangesRefused, ["nodes": refused.joined(separator: ", ")])
         }
 
-        package var problems: [String] {
+        private var pendingProblem: Problem? {
+            guard !pending.isEmpty else { return nil }
             let removals = pending.count { $0.kind == .removal }
-            let waiting =
-                "a decision is needed on \(pluralize(pending.count, "returned change"))"
-                + (removals > 0 ? ", and access is suspended for \(pluralize(removals, "removal"))" : "")
-                + "; see edgenode fleet, then run edgenode fleet approve or edgenode fleet reject"
-            return (pending.isEmpty ? [] : [waiting]) + [refusalProblem].compactMap(\.self)
+            guard removals > 0 else { return Problem(.returnedChangesPending, ["count": "\(pending.count)"]) }
+            return Problem(
+                .returnedRemovalsPending, ["count": "\(pending.count)", "removals": "\(removals)"])
         }
+
+        package var problems: [Problem] { [pendingProblem, refusalProblem].compactMap(\.self) }
 
         /// Replaces the descriptions of the changes that `isHidden` selects.
         package mutating func hide(behind placeholder: String, where isHidden: (Change.Kind) -> Bool) {

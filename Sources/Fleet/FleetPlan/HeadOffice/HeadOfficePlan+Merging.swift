@@ -1,35 +1,31 @@
 import FleetModel
+import Problems
 
 /// Merges the revisions that another head office node has created, or that this node has lost and a site has returned.
-/// A change has a note if it overrides one that its author did not know.
+/// A change has a conflict if it overrides one that its author did not know.
 extension HeadOfficePlan {
     /// Adopts a peer's state, which must be newer than this node's.
     package func merge(_ rollout: Rollout, _ other: PublishedRollout?) -> Change {
         var change = Change(list: rollout, record: other)
         if let current, let other, let next = rollout.renumbered(after: current) {
             change = publish(next, draft: other.draft, author: other.log?.last?.author)
-            change.notes = [conflict(of: current, with: next)]
-        } else if let note = loss(adopting: rollout, other) {
-            change.notes = [note]
+            change.conflict = conflict(of: current, with: next)
+        } else {
+            change.conflict = loss(adopting: rollout, other)
         }
         return change
     }
 
     /// Describes this node's last change if the author of `rollout` did not know it.
-    private func loss(adopting rollout: Rollout, _ other: PublishedRollout?) -> String? {
+    private func loss(adopting rollout: Rollout, _ other: PublishedRollout?) -> Problem? {
         guard let last else { return nil }
-        let cause = "at a head office node that was disconnected or restored"
         if rollout.removed {
             guard let current, current.revision > rollout.revision else { return nil }
-            return
-                "rollout \(name) was removed \(cause), and its revision \(current.revision) is lost; create it again if you need it"
+            return Problem(.rolloutRevisionLost, subject: name, ["revision": "\(current.revision)"])
         }
         // The log starts anew after a removal.
         guard let log = other?.log, let first = log.first, first.revision <= last.revision else { return nil }
-        if last.removed {
-            return
-                "rollout \(name) was changed \(cause), and its removal is lost; repeat edgenode rollout remove \(name)"
-        }
+        if last.removed { return Problem(.rolloutRemovalLost, subject: name) }
         guard let current else { return nil }
         guard let known = log.first(where: { $0.revision == current.revision }) else {
             // A log that was rebuilt from a site's list has gaps.
@@ -42,8 +38,7 @@ extension HeadOfficePlan {
                 == (own.id, own.delivery, own.images, own.modules, own.settings)
         else { return conflict(of: current, with: rollout) }
         guard current.promoted, known.outcome == .withdrawn else { return nil }
-        return
-            "rollout \(name) was changed \(cause), and the promotion of its revision \(current.revision) is lost; check edgenode rollout history \(name)"
+        return Problem(.rolloutPromotionLost, subject: name, ["revision": "\(current.revision)"])
     }
 
     /// Makes a list that this head office has signed and lost the current one again. Returns nil if it is not newer.
@@ -74,8 +69,10 @@ extension HeadOfficePlan {
         return merge(lost, next)
     }
 
-    private func conflict(of replaced: Rollout, with winner: Rollout) -> String {
-        "rollout \(name) has two revisions \(replaced.revision), from head office nodes that were disconnected or restored; the later change is revision \(winner.revision): check edgenode rollout history \(name)"
+    private func conflict(of replaced: Rollout, with winner: Rollout) -> Problem {
+        Problem(
+            .rolloutRevisionsConflict, subject: name,
+            ["replaced": "\(replaced.revision)", "revision": "\(winner.revision)"])
     }
 }
 

@@ -1,4 +1,5 @@
 import FleetModel
+import Problems
 import Support
 
 /// Decides the revisions of one rollout at a head office node. It does no I/O and reads no clock.
@@ -12,6 +13,8 @@ package struct HeadOfficePlan: Sendable {
         package var isRecordFirst = true
         /// For the operator.
         package var notes: [String] = []
+        /// The change of this node that a merge overrides.
+        package var conflict: Problem?
     }
 
     /// How far a reported serial may be ahead of the clock, in seconds, and a reported revision ahead of this node's.

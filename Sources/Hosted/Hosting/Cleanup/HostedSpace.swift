@@ -1,5 +1,7 @@
 import ChunkStore
 import HostedLog
+import Logging
+import Problems
 import Replication
 import Routing
 import StatusReport
@@ -21,7 +23,13 @@ package final class HostedSpace: Sendable {
     private let content: ReplicatedContent
     private let state = Mutex(State())
 
-    init(_ content: ReplicatedContent) { self.content = content }
+    init(_ content: ReplicatedContent, logger: Logger) {
+        self.content = content
+        logger.problems.watch(.check(NodeStatus.Check.hostedSpace)) { [weak self] in
+            guard let self, await check() != nil, let problem else { return [] }
+            return [problem]
+        }
+    }
 
     /// The size of each registry's images, without deleted ones. Images in a bucket can be evicted.
     private var sizes: [(registry: HostedRegistry, bytes: Int64)] {
@@ -39,10 +47,10 @@ package final class HostedSpace: Sendable {
         let bytes = bytes
         guard bytes > content.store.usedBytes / 4 else { return nil }
         state.withLock { $0.refusal = (bytes, nil) }
-        return advice
+        return problem?.description
     }
 
-    /// Returns a problem while images nearly fill the store, and after a refused push until something has changed.
+    /// Returns a check while images nearly fill the store, and after a refused push until something has changed.
     package func check() async -> NodeStatus.Check? {
         let bytes = bytes
         guard bytes > 0, let limit = try? await content.store.sizeLimit() else { return nil }
@@ -54,10 +62,10 @@ package final class HostedSpace: Sendable {
         }
         let isFull =
             if isRefusing { true } else { await exceeds(Int64(Self.threshold * Double(limit)), bytes) }
-        guard isFull, let advice else { return nil }
+        guard isFull else { return nil }
         return NodeStatus.Check(
             name: NodeStatus.Check.hostedSpace,
-            summary: "images take \(bytes >> 20) MiB of \(limit >> 20) MiB", problem: advice)
+            summary: "images take \(bytes >> 20) MiB of \(limit >> 20) MiB")
     }
 
     /// The size of the images overstates their share of this disk if they are deduplicated or on other nodes.
@@ -71,32 +79,22 @@ package final class HostedSpace: Sendable {
         return stored > size
     }
 
-    private var advice: String? {
+    /// The problem of a full store, with the remedy for the largest registry.
+    private var problem: Problem? {
         guard let registry = sizes.max(by: { $0.bytes < $1.bytes })?.registry else { return nil }
         let name = registry.host.text
-        let mostTags = content.hosted.read { log in
+        let tagCounts = content.hosted.read { log in
             log.uses.groups.filter { $0.registry == name[...] }.map { log.tags(in: $0.description).count }
-                .max()
         }
-        return "hosted images fill the store, and old releases stay until they are deleted; "
-            + Self.remedy(for: name, policy: registry.retention, mostTags: mostTags ?? 0)
-    }
-
-    /// - Parameter mostTags: the number of tags in the repository that has the most.
-    private static func remedy(for registry: String, policy: RetentionPolicy, mostTags: Int) -> String {
-        let table =
-            "the [[registry.hosted]] table of \(registry) (`edgenode setup` writes it to conf.d/setup.toml)"
-        let apply = "run `edgenode reload` and `edgenode retention --yes`, or enlarge the store"
-        if mostTags > 3, policy.rules.isEmpty {
-            return
-                "add the lines `[[registry.hosted.retention]]` and `keep_last = \(min(suggestedTags, mostTags / 2))` "
-                + "after \(table), then \(apply)"
+        let mostTags = tagCounts.max() ?? 0
+        let keepsOldTags = mostTags > 3
+        if keepsOldTags, registry.retention.rules.isEmpty {
+            let suggestion = min(Self.suggestedTags, mostTags / 2)
+            return Problem(.hostedSpaceWithoutRetention, subject: name, ["tags": "\(suggestion)"])
         }
-        if policy.expireUntagged == nil, mostTags <= 3 {
-            return
-                "add `expire_untagged = \"1h\"` to \(table) and run `edgenode reload`, so that retention deletes "
-                + "the images whose tags have moved; or delete images with `edgenode rm`, or enlarge the store"
+        if !keepsOldTags, registry.retention.expireUntagged == nil {
+            return Problem(.hostedSpaceWithoutExpiry, subject: name)
         }
-        return "make the retention rules or expire_untagged of \(registry) keep fewer images, then \(apply)"
+        return Problem(.hostedSpaceDespiteRetention, subject: name)
     }
 }

@@ -1,3 +1,5 @@
+import Problems
+
 /// The reason why a retention run leaves a repository as it is.
 enum RetentionObstacle: Error, CustomStringConvertible {
     case unreachable([String])
@@ -9,31 +11,39 @@ enum RetentionObstacle: Error, CustomStringConvertible {
     case unreportedSites([String])
     case unknownSites(file: String)
 
-    /// Whether it lasts until an operator acts.
-    var isAlarm: Bool {
-        switch self {
-        case .otherRules, .mostImages, .minutes, .unknownSites: true
-        case .unreachable, .notRunning, .changed, .unreportedSites: false
+    /// Returns nil unless the obstacle lasts until an operator acts.
+    func problem(in repositories: [String]) -> Problem? {
+        let names = repositories.abbreviatedList(limit: 1)
+        return switch self {
+        case .otherRules(let nodes):
+            Problem(.retentionPausedByPeer, ["repositories": names, "nodes": nodes.joined(separator: ", ")])
+        case .mostImages(let deleted, let total):
+            Problem(
+                .retentionDeletionUnconfirmed,
+                ["repositories": names, "deleted": "\(deleted)", "total": "\(total)"])
+        case .minutes: Problem(.retentionPeriodUnconfirmed, ["repositories": names])
+        case .unknownSites(let file): Problem(.retentionSitesUnknown, ["repositories": names, "file": file])
+        case .unreachable, .notRunning, .changed, .unreportedSites: nil
         }
     }
 
     var description: String {
         let forget = "if a node is gone for good, run `edgenode retention --forget NODE`"
-        let confirm = "check with `edgenode retention --dry-run`, and confirm with `edgenode retention --yes`"
+        let remedy = problem(in: [])?.remedy ?? ""
         return switch self {
         case .unreachable(let nodes):
             "cannot get the rules, pulls and pins of \(nodes.joined(separator: ", ")) (unreachable, or an earlier release); \(forget)"
         case .unreportedSites(let sites):
-            "\(sites.prefix(10).joined(separator: ", "))\(sites.count > 10 ? " and \(sites.count - 10) more" : "") may run these images, and did not report since the restore; to stop waiting, run `edgenode retention --forget SITE`"
+            "\(sites.abbreviatedList(limit: 10)) may run these images, and did not report since the restore; to stop waiting, run `edgenode retention --forget SITE`"
         case .unknownSites(let file):
-            "\(file) is corrupt or unreadable; remove it once `edgenode fleet` shows that all sites have reported since the restore"
+            "\(file) is corrupt or unreadable; \(remedy)"
         case .notRunning: "the node is not running, so it cannot ask its peers for their pulls and pins"
         case .changed: "the repository kept changing during the run; the next run will try again"
         case .otherRules(let nodes):
-            "the retention rules or immutable_tags of \(nodes.joined(separator: ", ")) differ from this node's; give all nodes the same settings, or \(forget)"
+            "the retention rules or immutable_tags of \(nodes.joined(separator: ", ")) differ from this node's; \(remedy)"
         case .mostImages(let deleted, let total):
-            "the rules would delete \(deleted) of its \(total) images; \(confirm)"
-        case .minutes: "a period is in minutes, which may have been meant as months; \(confirm)"
+            "the rules would delete \(deleted) of its \(total) images; \(remedy)"
+        case .minutes: "a period is in minutes, which may have been meant as months; \(remedy)"
         }
     }
 }

@@ -38,8 +38,8 @@ package final class RetentionRunner: Sendable {
         var report = RetentionReport()
         /// The peers that did not answer. They are not waited for again.
         var silent: Set<String> = []
-        /// The skipped repositories that need an operator.
-        var blocked: [RetentionReport.Entry] = []
+        /// Why each repository was skipped.
+        var obstacles = PausedRepositories.Obstacles()
     }
 
     private static let interval: Int64 = 3_600_000
@@ -61,8 +61,7 @@ package final class RetentionRunner: Sendable {
     /// The uptime at which the next automatic run is due. Only a reload that changes a policy postpones it.
     private let due: Mutex<Int64>
     private let lastPolicies = Mutex<[RegistryHost: RetentionPolicy]>([:])
-    /// The repositories that were blocked in the last run. Only a new one raises an alarm.
-    private let blocked = Mutex<Set<String>>([])
+    private let paused: PausedRepositories
 
     init(
         _ content: ReplicatedContent, uploads: UploadSessions, clock: StoreClock, audit: any AuditLog,
@@ -72,6 +71,7 @@ package final class RetentionRunner: Sendable {
         (self.audit, self.logger) = (audit, logger)
         file = StateFile(content.store.environment.layout.root + "/retention.json")
         unreportedSites = UnreportedSites(storeDirectory: content.store.environment.layout.root)
+        paused = PausedRepositories(logger: logger)
         due = Mutex(clock.uptime() + Self.interval)
     }
 
@@ -87,8 +87,11 @@ package final class RetentionRunner: Sendable {
     func start() async {
         let policies = Dictionary(registries.map { ($0.host, $0.retention) }) { first, _ in first }
         let isChanged = lastPolicies.withLock { exchange(&$0, with: policies) } != policies
-        // The operator gets time for a dry run of new rules.
-        if isChanged { due.withLock { $0 = clock.uptime() + Self.interval } }
+        if isChanged {
+            // The operator gets time for a dry run of new rules.
+            due.withLock { $0 = clock.uptime() + Self.interval }
+            paused.replace(with: [:])
+        }
         guard !registries.isEmpty else { return }
         await logFailure {
             try await withJournal {
@@ -106,6 +109,7 @@ package final class RetentionRunner: Sendable {
         await PeriodicTask.run(every: .seconds(5), starting: .afterInterval) {
             // An unreadable journal is reported by the hourly run.
             try? await withJournal { notePeers(in: &$0) }
+            await dropEndedObstacles()
             guard clock.uptime() >= due.withLock({ $0 }) else { return }
             due.withLock { $0 = clock.uptime() + Self.interval }
             await logFailure { _ = try await run(isDryRun: false) }
@@ -145,9 +149,8 @@ package final class RetentionRunner: Sendable {
             for repository in run.index.keys.keys.sorted() {
                 try Task.checkCancellation()
                 do { try await apply(to: repository, &run) } catch {
-                    let entry = RetentionReport.Entry(repository, reason: "\(error)")
-                    run.report.skipped.append(entry)
-                    if (error as? RetentionObstacle)?.isAlarm == true { run.blocked.append(entry) }
+                    run.report.skipped.append(RetentionReport.Entry(repository, reason: "\(error)"))
+                    run.obstacles[repository] = error as? RetentionObstacle
                 }
             }
             guard !isDryRun else { return run.report }
@@ -156,7 +159,7 @@ package final class RetentionRunner: Sendable {
             }
             journal.addCheckpoint(position: position, at: time)
             log(run.report)
-            raiseAlarm(for: run.blocked)
+            paused.replace(with: run.obstacles)
             return run.report
         }
     }
@@ -331,11 +334,25 @@ package final class RetentionRunner: Sendable {
         logger.warning("retention skipped \(first.name)\(others): \(first.reason)")
     }
 
-    private func raiseAlarm(for entries: [RetentionReport.Entry]) {
-        let known = blocked.withLock { exchange(&$0, with: Set(entries.map(\.name))) }
-        guard let first = entries.first(where: { !known.contains($0.name) }) else { return }
-        let others = entries.count > 1 ? " and \(entries.count - 1) more" : ""
-        logger.critical("retention is paused in \(first.name)\(others): \(first.reason)")
+    /// Clears the problems whose end is evident without a run, which may be an hour away.
+    private func dropEndedObstacles() async {
+        await running.locked {
+            let obstacles = paused.obstacles
+            guard !obstacles.isEmpty else { return }
+            let disputed = Set(
+                registries.filter { !content.nodesWithOtherRules(than: $0).isEmpty }.map(\.host))
+            let knowsSites = await unreportedSites.isReadable
+            let remaining = obstacles.filter { repository, obstacle in
+                switch obstacle {
+                case .otherRules:
+                    content.tables.registry(of: .repository(repository)).map { disputed.contains($0.host) }
+                        ?? false
+                case .unknownSites: !knowsSites
+                default: true
+                }
+            }
+            if remaining.count < obstacles.count { paused.replace(with: remaining) }
+        }
     }
 
     private func logFailure(_ body: () async throws -> Void) async {

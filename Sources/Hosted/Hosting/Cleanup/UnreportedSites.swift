@@ -30,6 +30,10 @@ package final class UnreportedSites: Sendable {
         }
     }
 
+    var isReadable: Bool {
+        get async { (try? await lock.locked { try await nodes() }) != nil }
+    }
+
     var obstacle: RetentionObstacle? {
         get async {
             guard let waiting = try? await lock.locked({ try await nodes() }) else {

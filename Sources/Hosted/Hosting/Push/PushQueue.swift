@@ -3,6 +3,7 @@ import DeltaTransfer
 import Logging
 import OCI
 import OCIClient
+import Problems
 import PullThrough
 import RegistryCore
 import StatusReport
@@ -153,6 +154,7 @@ package final class PushQueue: QueuedPushes {
     }
 
     private func drop(_ push: PendingPush) async {
+        defer { reportProblems() }
         do {
             // A concurrent scan of the store would otherwise queue the push again.
             let removal = try await backlog.loading.locked {
@@ -170,6 +172,7 @@ package final class PushQueue: QueuedPushes {
 
     private func noteCancelled(_ registry: RegistryHost) async {
         updateMetrics(registry)
+        reportProblems()
         do { try await logins.tidy(store) } catch {
             logger.error("failed to delete the credentials of a cancelled push: \(error)")
         }
@@ -186,6 +189,11 @@ package final class PushQueue: QueuedPushes {
         let counts = backlog.slots.withLock { $0.counts[registry] } ?? PushSlots.Counts()
         connection(registry)?.metrics.notePushes(
             waiting: counts.waiting, refused: counts.refused, delivered: delivered)
+    }
+
+    /// The lock keeps an older list from replacing a newer one.
+    private func reportProblems() {
+        backlog.slots.withLock { logger.problems.set($0.problems, for: .node("push queue")) }
     }
 
     private func wakeUp() { backlog.slots.withLock { $0.wakeSignal }.fulfil(()) }
@@ -295,19 +303,16 @@ package final class PushQueue: QueuedPushes {
     /// - Returns: whether the push was given up, so that the next one may be tried.
     private func handleFailure(_ slot: Slot, _ failure: UpstreamFailure, stall: UploadStall?) -> Bool {
         let push = slot.push
-        let (isNew, isSpent, backoff) = backlog.slots.withLock { state in
+        let (isNew, isSpent, watched) = backlog.slots.withLock { state in
             let isNew = state.failures.updateValue("\(failure)", forKey: push.repository.registry) == nil
             let isSpent = failure.isOfPush && state.countFailure(of: push) >= Self.attempts
+            if let stall, !isSpent { state.noteStall(of: push, reason: "\(stall) (\(failure))") }
             // A push that is given up does not delay the later ones.
             return (isNew, isSpent, state.backOff(after: push, stall: isSpent ? nil : stall, at: clock.now))
         }
-        for outcome in backoff.watched { outcome.fulfil(.kept) }
+        for outcome in watched { outcome.fulfil(.kept) }
         if isNew { logger.warning("push of \(push.description) failed and stays queued: \(failure)") }
-        if backoff.isNewStall, let stall {
-            logger.critical(
-                "queued push of \(push.description) makes no progress: \(stall) (\(failure)); it is retried less often now, so check the link and any gateway in front of the registry, then run `edgenode reload` to retry at once"
-            )
-        }
+        reportProblems()
         if isSpent {
             let reason = RegistryError(.badRequest, .unknown, "\(failure) (after \(Self.attempts) attempts)")
             handleRefusal(slot, reason, stall: stall)
@@ -317,14 +322,12 @@ package final class PushQueue: QueuedPushes {
 
     private func handleRefusal(_ slot: Slot, _ reason: RegistryError, stall: UploadStall? = nil) {
         let pause = max(Self.refusedBackoff, stall?.backoff ?? .zero)
-        let needsAlarm = backlog.slots.withLock {
+        let isFirstRefusal = backlog.slots.withLock {
             $0.refuse(slot.push, reason: reason.message, for: pause, at: clock.now)
         }
         slot.outcome.fulfil(.refused(reason))
-        guard needsAlarm else { return }
-        logger.critical(
-            "queued push of \(slot.push.description) is refused: \(reason.message); it stays queued and will be retried, so fix the cause or push the tag again"
-        )
+        reportProblems()
+        guard isFirstRefusal else { return }
         audit.record(
             AuditEvent(.deny, slot.push.description, reason: reason.message, digest: "\(slot.push.digest)"))
     }
@@ -354,6 +357,7 @@ package final class PushQueue: QueuedPushes {
         }
         logger.info("pushed \(push.description) to its registry")
         updateMetrics(push.repository.registry, delivered: 1)
+        reportProblems()
         slot.outcome.fulfil(.delivered)
     }
 

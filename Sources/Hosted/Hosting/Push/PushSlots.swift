@@ -1,5 +1,6 @@
 import ChunkStore
 import OCI
+import Problems
 import RegistryCore
 import StatusReport
 import Support
@@ -20,9 +21,17 @@ struct PushSlots: Sendable {
         let outcome = OneShot<PushQueue.Outcome>()
         var refusal: String?
         var failures = 0
-        var hasStalled = false
+        /// Why the push has last made no progress.
+        var stall: String?
 
         fileprivate var name: String { push.name.text }
+
+        fileprivate var problem: Problem? {
+            if let refusal {
+                return Problem(.queuedPushRefused, subject: push.description, ["reason": refusal])
+            }
+            return stall.map { Problem(.queuedPushStalled, subject: push.description, ["reason": $0]) }
+        }
     }
 
     struct Counts: Sendable {
@@ -47,6 +56,8 @@ struct PushSlots: Sendable {
 
     /// The number of repositories that are delivered concurrently.
     private static let concurrency = 4
+    /// The most pushes that are reported as problems. The status counts all of them.
+    private static let problemLimit = 20
     /// The delays after failures of a registry.
     private static let backoff = Backoff(initial: .seconds(1), maximum: .seconds(60))
 
@@ -57,6 +68,8 @@ struct PushSlots: Sendable {
     /// The repositories that have pushes and are not being delivered.
     private var schedule = SortedDeque<Appointment>()
     private var appointments: [Repository: Appointment] = [:]
+    /// The pushes that were refused or have stalled.
+    private var failing = SortedDeque<String>()
     private var loginUses = CountedSet<String>()
     private var lastNumber: Int64 = 0
 
@@ -72,6 +85,8 @@ struct PushSlots: Sendable {
 
     var repositories: Set<Repository> { Set(queues.keys) }
     var outcomes: [OneShot<PushQueue.Outcome>] { slots.values.map(\.outcome) }
+
+    var problems: [Problem] { failing.elements.prefix(Self.problemLimit).compactMap { slots[$0]?.problem } }
 
     func contains(_ push: PendingPush) -> Bool { slots[push.name.text] != nil }
     func hasPushes(to repository: Repository) -> Bool { queues[repository] != nil }
@@ -140,7 +155,8 @@ struct PushSlots: Sendable {
         for name in names {
             guard let slot = slots.removeValue(forKey: name) else { continue }
             removal.slots.append(slot)
-            if slot.hasStalled { queues[repository]?.backoff = nil }
+            failing.remove(name)
+            if slot.stall != nil { queues[repository]?.backoff = nil }
             removal.unusedBlobs += queues[repository]?.remove(name, blobs: slot.blobs) ?? []
             let target = slot.push.target
             targets[target]?.remove(name)
@@ -220,11 +236,10 @@ struct PushSlots: Sendable {
     func isWatched(_ repository: Repository) -> Bool { queues[repository]?.watched.isEmpty == false }
 
     /// Pauses the repository of a push that failed.
-    /// - Returns: the outcomes of the clients that were waiting, and whether the push stalled for the first
-    ///   time.
-    mutating func backOff(
-        after push: PendingPush, stall: UploadStall?, at now: Instant
-    ) -> (watched: [OneShot<PushQueue.Outcome>], isNewStall: Bool) {
+    /// - Returns: the outcomes of the clients that were waiting.
+    mutating func backOff(after push: PendingPush, stall: UploadStall?, at now: Instant) -> [OneShot<
+        PushQueue.Outcome
+    >] {
         let repository = push.repository
         var delays = queues[repository]?.backoff?.delays ?? Self.backoff
         let pause = stall?.backoff ?? delays.next()
@@ -235,14 +250,18 @@ struct PushSlots: Sendable {
             stall: stall.map { "\(push.description) makes no progress: \($0)" })
         let watched = queues[repository]?.watched ?? []
         queues[repository]?.watched = []
-        let isNewStall = stall != nil && slots[push.name.text]?.hasStalled == false
-        if isNewStall { slots[push.name.text]?.hasStalled = true }
         reschedule(repository, at: now)
-        return (watched.compactMap { slots[$0]?.outcome }, isNewStall)
+        return watched.compactMap { slots[$0]?.outcome }
+    }
+
+    mutating func noteStall(of push: PendingPush, reason: String) {
+        guard contains(push) else { return }
+        slots[push.name.text]?.stall = reason
+        failing.insert(push.name.text)
     }
 
     /// Postpones a refused push.
-    /// - Returns: whether the refusal needs an alarm, because it is the first and no client waits for it.
+    /// - Returns: whether the refusal is the first and no client waits for it.
     mutating func refuse(_ push: PendingPush, reason: String, for pause: Duration, at now: Instant) -> Bool {
         let (name, repository) = (push.name.text, push.repository)
         guard let slot = slots[name] else { return false }
@@ -250,6 +269,7 @@ struct PushSlots: Sendable {
         reschedule(repository, at: now)
         guard queues[repository]?.watched.contains(name) == false else { return false }
         slots[name]?.refusal = reason
+        failing.insert(name)
         if slot.refusal == nil { counts[repository.registry]?.refused += 1 }
         return slot.refusal == nil
     }

@@ -35,7 +35,7 @@ package final class HostingService: Sendable {
         self.deltas = deltas
         content = try await ReplicatedContent(
             tables, bucket: bucket, coordinator: coordinator, audit: audit, logger: logger)
-        space = HostedSpace(content)
+        space = HostedSpace(content, logger: logger)
         uploads = UploadSessions(in: coordinator.store)
         retention = RetentionRunner(
             content, uploads: uploads, clock: coordinator.clock, audit: audit, logger: logger)

@@ -2,6 +2,7 @@ import BucketStore
 import HostedLog
 import Logging
 import ObjectStorage
+import Problems
 import Synchronization
 
 /// What a node may do with its bucket (docs/hosting.md#share-a-bucket).
@@ -51,19 +52,21 @@ final class BucketOwnership: Sendable {
         return state.location == location && state.identity == remote.identity?.name ? state.role : nil
     }
 
+    /// Nil for an owner, and while the role is unknown.
+    var problem: Problem? {
+        let place = "\(remote.bucket.location)"
+        return switch role {
+        case .owner?, nil: nil
+        case .writer?: Problem(.bucketWithoutOwner, subject: place)
+        case .reader?: Problem(.bucketReadOnly, subject: place)
+        case .unrelated?: Problem(.bucketUnrelated, subject: place)
+        }
+    }
+
     /// Why this node may not delete, with the remedy. Nil for an owner.
     var restriction: String? {
-        let place = remote.bucket.location
-        let remedy =
-            "if its content is this node's to change, run `edgenode bucket attach`; otherwise use another prefix in bucket.url"
-        return switch role {
-        case .owner?: nil
-        case .writer?: "\(place) has no owner, so this node deletes nothing there; \(remedy)"
-        case .reader?: "\(place) belongs to another node or cluster, so this node only reads it; \(remedy)"
-        case .unrelated?:
-            "\(place) belongs to another node or cluster with other content, so this node does not use it; \(remedy)"
-        case nil: remote.failure ?? "\(place) has not been reached yet, so its owner is unknown"
-        }
+        guard role == nil else { return problem?.description }
+        return remote.failure ?? "\(remote.bucket.location) has not been reached yet, so its owner is unknown"
     }
 
     /// Call it with each listing of the log, one at a time, before the segments are merged.
@@ -81,7 +84,12 @@ final class BucketOwnership: Sendable {
                     ($0.location, $0.identity, $0.role) = (location, remote.identity?.name, next)
                 }
                 if hostsContent, let restriction {
-                    remote.logger.log(level: wasOwner ? .critical : .warning, "\(restriction)")
+                    if wasOwner {
+                        remote.logger.problems.record(
+                            Problem(.bucketOwnershipLost, subject: "\(remote.bucket.location)"))
+                    } else {
+                        remote.logger.warning("\(restriction)")
+                    }
                 }
             }
         }
@@ -114,8 +122,10 @@ final class BucketOwnership: Sendable {
                 try await remote.bucket.put(BucketOwners.upgraded, [])
                 try await owners.add(identity.name)
                 if !names.isEmpty {
-                    remote.logger.critical(
-                        "this upgraded node now owns \(remote.bucket.location) together with another node or cluster, and its deletions apply to both; if they should not share content, run `edgenode bucket detach \(identity.name)`"
+                    remote.logger.problems.record(
+                        Problem(
+                            .bucketOwnershipShared, subject: "\(remote.bucket.location)",
+                            ["owner": identity.name])
                     )
                 }
             }

@@ -2,6 +2,7 @@ import BucketStore
 import HostedLog
 import Logging
 import ObjectStorage
+import Problems
 import Support
 import Synchronization
 
@@ -102,7 +103,7 @@ extension HostedBucket {
         let age = bucket.settings.collectAfter
         try await remote.expire(BucketStore.uploads, after: age)
         let stored = try await auditBlobs()
-        if let logProblem { throw BucketError(.refused, logProblem) }
+        if let logProblem { throw BucketError(.refused, logProblem.description) }
         // 0.3.0 accepted prefixes that were in use, and an OCI layout names its blobs as edgenode does.
         for key in ["oci-layout", "index.json"] where try await bucket.size(of: key) != nil {
             throw BucketError(
@@ -132,7 +133,7 @@ extension HostedBucket {
 
     /// Call it under the lock on everything.
     private func unused(among digests: ArraySlice<Digest>) throws -> [Digest] {
-        if let problem = logProblem ?? deletionRefusal { throw BucketError(.refused, problem) }
+        if let problem = logProblem?.description ?? deletionRefusal { throw BucketError(.refused, problem) }
         return try hosted.memory.withLock { memory in
             // A deletion counts only once the bucket has its record.
             let changed =

@@ -2,6 +2,7 @@ import BucketStore
 import HostedLog
 import Logging
 import ObjectStorage
+import Problems
 import Support
 import Synchronization
 
@@ -41,7 +42,9 @@ extension HostedBucket {
             if ownership.mayWrite { try await flush(contents { Set($0.unsaved.keys) }) { _, _ in } }
         } catch { result.problems.append("the bucket was not fully verified: \(error)") }
         await saveLosses()
-        result.problems += [logProblem, findings.withLock { $0.lifecycleProblem }].compactMap(\.self)
+        result.problems += [logProblem, findings.withLock { $0.lifecycleProblem }].compactMap {
+            $0?.description
+        }
         return result
     }
 
@@ -102,12 +105,12 @@ extension HostedBucket {
         for loss in losses { remote.logger.warning("\(loss)") }
         log.noteCorrupt(fresh.corruptSegments)
         if !lost.isEmpty {
-            let loss =
-                "the log in \(bucket.location) has lost the records of \(lost.count) \(lost.count == 1 ? "name" : "names"); "
-                + (mayWrite ? "this node writes them again" : "run `edgenode verify` on an owner")
-            remote.logger.critical(
-                "\(loss). Check the bucket's lifecycle rules, and who else may delete in it")
-            losses.append(loss)
+            let event =
+                mayWrite
+                ? Problem(.bucketRecordsRewritten, subject: "\(bucket.location)", ["count": "\(lost.count)"])
+                : Problem(.bucketRecordsLost, subject: "\(bucket.location)", ["count": "\(lost.count)"])
+            remote.logger.problems.record(event)
+            losses.append(event.description)
         }
         let gaps = known.subtracting(fresh.chain.ids)
         guard mayWrite, !lost.isEmpty || !gaps.isEmpty else { return losses }

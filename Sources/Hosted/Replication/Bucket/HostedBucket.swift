@@ -3,6 +3,7 @@ import ChunkStore
 import HostedLog
 import Logging
 import ObjectStorage
+import Problems
 import Support
 import Synchronization
 
@@ -14,11 +15,12 @@ package final class HostedBucket: Sendable {
     struct Findings {
         /// Whether the last listing had `BucketStore.incomplete`.
         var isIncomplete = false
-        var lifecycleProblem: String?
+        var lifecycleProblem: Problem?
         /// After a failed check, no blob is evicted before this time.
         var nextEviction = ContinuousClock.now
     }
 
+    package static let checkName = "bucket"
     /// A crashed node blocks a repository for this long.
     static let lease = Duration.seconds(12)
     /// How long a read waits for the log: at the start, and for a name that this node does not know.
@@ -50,6 +52,7 @@ package final class HostedBucket: Sendable {
         ownership = await BucketOwnership(remote, for: hosted, file: file)
         let lost = Set(file.state.lost.compactMap { try? Digest(parsing: $0) })
         hosted.memory.withLock { $0.bucket = BucketContents(lost: lost) }
+        remote.logger.problems.watch(.check(Self.checkName)) { [weak self] in self?.problems ?? [] }
     }
 
     var bucket: Bucket { remote.bucket }
@@ -60,19 +63,25 @@ package final class HostedBucket: Sendable {
         hosted.memory.withLock { body($0.bucket ?? BucketContents()) }
     }
 
-    /// The number of names that are not in the bucket yet, and what is wrong, if anything. Neither names content.
-    /// The number is unknown until the log has been read.
-    package var status: (queued: Int?, problem: String?) {
-        let (queued, isRead) = contents { ($0.unsaved.count, $0.isRead) }
-        let problems = [
-            logProblem, role == nil ? nil : deletionRefusal,
-            queued > 0 && ownership.mayWrite ? writeFailure.withLock { $0 } : nil,
+    /// The number of names that are not in the bucket yet. It is unknown until the log has been read.
+    package var unsavedCount: Int? {
+        let (count, isRead) = contents { ($0.unsaved.count, $0.isRead) }
+        return isRead || count > 0 || hosted.tables.isEmpty ? count : nil
+    }
+
+    private var problems: [Problem] {
+        if let failure = remote.failure {
+            // Every read fails for an unrelated bucket.
+            if ownership.role == .unrelated, let problem = ownership.problem { return [problem] }
+            return [Problem(.bucketUnavailable, ["reason": failure])]
+        }
+        let hasToWrite = ownership.mayWrite && contents { !$0.unsaved.isEmpty }
+        let failedWrite = hasToWrite ? writeFailure.withLock { $0 } : nil
+        return [
+            logProblem, role == nil ? nil : ownership.problem,
+            failedWrite.map { Problem(.bucketWriteFailed, ["reason": $0]) },
             findings.withLock { $0.lifecycleProblem },
         ].compactMap(\.self)
-        return (
-            isRead || queued > 0 || hosted.tables.isEmpty ? queued : nil,
-            remote.failure ?? (problems.isEmpty ? nil : problems.joined(separator: ". "))
-        )
     }
 
     /// Nil if it is not known yet, or if the node hosts nothing.
@@ -82,18 +91,15 @@ package final class HostedBucket: Sendable {
     package var deletionRefusal: String? { ownership.restriction }
 
     /// Why the log may lack records.
-    var logProblem: String? {
+    var logProblem: Problem? {
         if let key = log.corruptSegments.first {
-            return "\(bucket.location)/\(key) is corrupt, \(Self.lossRemedy)"
+            return Problem(.bucketLogCorrupt, subject: "\(bucket.location)", ["key": key])
         }
         if findings.withLock({ $0.isIncomplete }) {
-            return "\(bucket.location) has lost its oldest objects, \(Self.lossRemedy)"
+            return Problem(.bucketObjectsExpired, subject: "\(bucket.location)")
         }
-        return log.gapCount > 0 ? "\(bucket.location) has lost segments of its log, \(Self.lossRemedy)" : nil
+        return log.gapCount > 0 ? Problem(.bucketLogIncomplete, subject: "\(bucket.location)") : nil
     }
-
-    package static let lossRemedy =
-        "so names may be missing and garbage collection is off; run `edgenode verify` on the owners, which write their records again, or restore a backup, and then run `edgenode bucket accept-loss`"
 
     // MARK: the log
 

@@ -3,6 +3,7 @@ import Gossip
 import Holds
 import HostedLog
 import Logging
+import Problems
 import Routing
 import Support
 
@@ -127,9 +128,7 @@ extension LocalReplica {
         let found = reinstatements(against: records)
         guard !found.isEmpty else { return records }
         let names = found.map(\.deleted.key.description).sorted()
-        logger.critical(
-            "undid the deletion or replacement of protected content: \(names.prefix(3).joined(separator: ", "))\(names.count > 3 ? " and \(names.count - 3) more" : ""). Another node changed it without knowing that it is pinned, in use or immutable; to delete it, remove the protection first"
-        )
+        logger.problems.record(Problem(.protectedContentRestored, ["names": names.abbreviatedList(limit: 3)]))
         let keys = Set(found.map(\.deleted.key))
         return records.filter { !keys.contains($0.key) }
             + found.map { reinstatement in

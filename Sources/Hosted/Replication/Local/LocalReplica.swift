@@ -1,6 +1,7 @@
 import ChunkStore
 import HostedLog
 import Logging
+import Problems
 import PullThrough
 import Support
 import Synchronization
@@ -45,6 +46,8 @@ package final class LocalReplica: Sendable {
         }
     }
 
+    private static let logSource = ProblemSource.node("hosted log")
+
     package let store: ChunkStore
     let clock: StoreClock
     let logger: Logger
@@ -76,16 +79,11 @@ package final class LocalReplica: Sendable {
     }
 
     private static func report(_ damage: HostedLogFile.Damage, to logger: Logger) {
-        let consequence =
-            "Names are recovered from the index and from peers, but a deletion may be undone; check the disk, "
-            + "run `edgenode verify` and repeat the recent deletions"
         switch damage {
         case .corrupt(let bytes):
-            logger.critical(
-                "the log of hosted content is corrupt: \(bytes) bytes are unreadable. \(consequence)")
+            logger.problems.record(Problem(.hostedLogCorrupt, ["bytes": "\(bytes)"]))
         case .truncated(let records):
-            logger.critical(
-                "the log of hosted content has lost its end (missing records: \(records)). \(consequence)")
+            logger.problems.record(Problem(.hostedLogTruncated, ["records": "\(records)"]))
         case .interruptedWrite(let bytes):
             logger.warning(
                 "discarded \(bytes) unreadable bytes at the end of the log of hosted content. A crash or a full disk during a write causes this; otherwise check the disk"
@@ -211,7 +209,7 @@ package final class LocalReplica: Sendable {
             memory.unsaved = []
             return memory.saveFailure.take() != nil
         }
-        if hadFailed { logger.notice("the log of hosted content can be written again") }
+        if hadFailed { logger.problems.set([], for: Self.logSource) }
     }
 
     private func noteUnsaved(_ entries: [LogEntry], _ error: any Error) {
@@ -221,9 +219,7 @@ package final class LocalReplica: Sendable {
             return memory.saveFailure == nil
         }
         guard isFirst else { return }
-        logger.critical(
-            "cannot write the log of hosted content: \(error). Changes from peers are kept in memory, and this node does not count as a replica of them; free disk space"
-        )
+        logger.problems.set(Problem(.hostedLogUnwritable, ["reason": "\(error)"]), for: Self.logSource)
     }
 
     private func apply(_ entries: [LogEntry]) -> [HostedKey] {
@@ -255,13 +251,11 @@ package final class LocalReplica: Sendable {
         }
         let (kept, lost) = (text(record.value), text(loser.value))
         if case .module = record.key {
-            logger.critical(
-                "version conflict: \(record.key) was published with different contents to two nodes that could not reach each other, or before and after a node was reverted. All nodes now serve \(kept); builds that recorded \(lost) fail, so publish a new version"
-            )
+            logger.problems.record(
+                Problem(.versionConflict, subject: "\(record.key)", ["kept": kept, "lost": lost]))
         } else {
-            logger.critical(
-                "tag conflict: \(record.key) was pushed to two nodes that could not reach each other, or before and after a node was reverted, and now points to \(kept); the superseded image is still available by its digest \(lost)"
-            )
+            logger.problems.record(
+                Problem(.tagConflict, subject: "\(record.key)", ["kept": kept, "lost": lost]))
         }
         audit.record(
             AuditEvent(

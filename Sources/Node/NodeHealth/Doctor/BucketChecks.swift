@@ -5,6 +5,7 @@ import Logging
 import NodeConfig
 import NodeEnvironment
 import ObjectStorage
+import Problems
 import Replication
 
 /// Checks that the bucket can be listed, written and read with the node's settings, and that it keeps its objects.
@@ -55,7 +56,7 @@ package enum BucketChecks {
         }
         if listing.contains(where: { $0.key == BucketStore.incomplete }) {
             findings.append(
-                .bad(subject, "\(bucket.location) has lost its oldest objects, \(HostedBucket.lossRemedy)"))
+                .bad(subject, Problem(.bucketObjectsExpired, subject: "\(bucket.location)").description))
         }
         if let key = BucketLog.missingSegments(in: listing).first {
             findings.append(
@@ -68,7 +69,9 @@ package enum BucketChecks {
 
     private static func lifecycle(of store: BucketStore) async -> [Finding] {
         do {
-            if let problem = try await store.lifecycleProblem() { return [.bad(subject, problem)] }
+            if let problem = try await store.lifecycleProblem() {
+                return [.bad(subject, problem.description)]
+            }
             guard try await store.bucket.isVersioned() else { return [] }
             let rules = try await store.bucket.lifecycleRules(for: [BucketStore.log])
             if rules.contains(where: \.expiresOldVersions), rules.contains(where: \.expiresDeleteMarkers) {

@@ -4,7 +4,7 @@ import Support
 
 extension HostedBucket {
     package var checks: [NodeStatus.Check] {
-        let (queued, problem) = status
+        let queued = unsavedCount
         let state = remote.failure != nil ? "unavailable" : remote.isOpen ? "available" : "not reached yet"
         let notes = [
             state, role == .reader ? "read-only" : nil,
@@ -14,7 +14,7 @@ extension HostedBucket {
         ]
         return [
             NodeStatus.Check(
-                name: "bucket", summary: notes.compactMap(\.self).joined(separator: "; "), problem: problem)
+                name: Self.checkName, summary: notes.compactMap(\.self).joined(separator: "; "))
         ]
     }
 }

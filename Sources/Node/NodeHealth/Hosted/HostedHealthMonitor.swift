@@ -3,13 +3,14 @@ import HostedLog
 import Logging
 import NodeCluster
 import NodeConfig
+import Problems
 import Replication
 import StatusReport
 import Support
 import Synchronization
 
-/// Computes the health of hosted content for the status and the metrics, and raises an alarm when content becomes
-/// missing (docs/hosting.md).
+/// Computes the health of hosted content for the status and the metrics, and sets its problems
+/// (docs/hosting.md).
 package final class HostedHealthMonitor: Sendable {
     /// The parts of the node's status that concern hosted content.
     package struct Report: Sendable {
@@ -46,6 +47,7 @@ package final class HostedHealthMonitor: Sendable {
     /// Whether the node is a cluster member that runs standalone, which is reported as a problem of its own.
     private let isAlone: Bool
     private let cache = Mutex<(report: Report, tables: HostedTables, expiry: ContinuousClock.Instant)?>(nil)
+    private let missing = Mutex(MissingContent())
 
     package init(
         _ content: ReplicatedContent, configuration: NodeConfiguration, cluster: ClusterRuntime?,
@@ -57,67 +59,55 @@ package final class HostedHealthMonitor: Sendable {
         content.setClusterMember(cluster != nil || isAlone)
     }
 
-    /// Applies a reloaded configuration, and logs the warnings about it.
+    /// Applies a reloaded configuration.
     package func configure(_ configuration: NodeConfiguration) async {
         self.configuration.withLock { $0 = configuration }
-        await logWarnings()
+        _ = await report()
     }
 
-    /// Returns the current report. One that was expensive to compute is reused for up to 30 seconds.
+    /// Returns the current report, and sets its problems. One that was expensive to compute is reused for up to 30 seconds.
     package func report() async -> Report {
-        if content.tables.isEmpty, content.hosted.read({ !$0.hasContent }) { return Report() }
+        if content.tables.isEmpty, content.hosted.read({ !$0.hasContent }) { return publish(Report()) }
         // Concurrent callers queue on the one thread, and find the result of the first in the cache.
-        var report =
-            (try? await Self.threads.get().run { self.cachedReport() })
-            ?? Self.report(HostedHealth.unknown, tables: content.tables)
-        report.hosted?.warnings = configuration.withLock { $0 }.hostingWarnings(as: membership)
-        for registry in content.tables.registries {
-            let nodes = content.nodesWithOtherRules(than: registry).joined(separator: ", ")
-            guard !nodes.isEmpty else { continue }
-            report.hosted?.warnings.append(
-                .init(
-                    "retention is paused in \(registry.host), because the rules or immutable_tags of \(nodes) differ from this node's",
-                    remedy:
-                        "give all nodes the same settings, or run `edgenode retention --forget NODE` if a node is gone for good"
-                ))
-        }
-        return report
+        let report = try? await Self.threads.get().run { self.publish(self.cachedReport()) }
+        return report ?? Self.report(HostedHealth.unknown, tables: content.tables)
     }
 
-    /// Logs the warnings about the configuration, and then raises alarms until the task is cancelled.
+    /// Keeps the problems current and raises the alarms about missing content, until the task is cancelled.
     package func run() async {
-        await logWarnings()
-        var (suspected, reported) = (Set<HostedKey>(), Set<HostedKey>())
         await PeriodicTask.run {
             let report = await self.report()
             if report.hosted?.isKnown != false {
-                // News of a replica can arrive a moment after news of the push, so two checks must agree.
-                let missing = report.unreadable.filter { $0.condition == .missing }
-                let new = missing.filter { suspected.contains($0.key) && !reported.contains($0.key) }
-                if let notice = HostedStatus.notice(missing: .init(new, limit: Self.listLimit)) {
-                    logger.critical("\(notice)")
-                }
-                let hadReported = !reported.isEmpty
-                suspected = Set(missing.map(\.key))
-                // Missing content looks unavailable while a peer restarts, which must not repeat the alarm.
-                reported = reported.union(new.map(\.key)).intersection(report.unreadable.map(\.key))
-                if hadReported, reported.isEmpty, missing.isEmpty {
-                    logger.notice("no hosted content is missing any more")
+                let new = missing.withLock { $0.check(report.unreadable) }
+                if let problem = HostedStatus.problem(missing: .init(new, limit: Self.listLimit)) {
+                    logger.problems.record(problem)
                 }
             }
             return min(max(Self.interval, report.cost * 50), .seconds(60))
         }
     }
 
-    private var membership: ReplicaMembership {
-        cluster.map { ReplicaMembership($0.gossip.roles) } ?? (isAlone ? .unknown : .standalone)
+    /// Sets the problems of a report, and returns it with the warnings about settings.
+    private func publish(_ report: Report) -> Report {
+        var report = report
+        let warnings = report.hosted == nil ? [] : settingsWarnings
+        report.hosted?.warnings = warnings.map { HostedStatus.Notice($0) }
+        let problems = (report.hosted?.contentProblems ?? []) + warnings
+        missing.withLock { logger.problems.set($0.rating(problems), for: .node("hosted content")) }
+        return report
     }
 
-    private func logWarnings() async {
-        guard let status = await report().hosted else { return }
-        for notice in [status.unconfiguredNotice].compactMap(\.self) + status.warnings {
-            logger.warning("\(notice)")
+    private var settingsWarnings: [Problem] {
+        let disputes = content.tables.registries.compactMap { registry -> Problem? in
+            let nodes = content.nodesWithOtherRules(than: registry).joined(separator: ", ")
+            return nodes.isEmpty
+                ? nil : Problem(.retentionRulesDiffer, subject: registry.host.text, ["nodes": nodes])
         }
+        return configuration.withLock { $0 }.hostingWarnings(as: membership) + disputes
+    }
+
+    private var membership: ReplicaMembership {
+        cluster.map { ReplicaMembership($0.gossip.roles) } ?? (isAlone ? .unknown : .standalone)
     }
 
     private func cachedReport() -> Report {

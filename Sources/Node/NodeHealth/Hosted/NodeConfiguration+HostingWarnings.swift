@@ -1,3 +1,4 @@
+import FleetModel
 import Glibc
 import GoModule
 import Gossip
@@ -5,8 +6,8 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import OCI
+import Problems
 import Routing
-import StatusReport
 import Support
 
 /// Whether a node can exchange replicas with peers.
@@ -36,7 +37,7 @@ extension NodeConfiguration {
     }
 
     /// Returns the hosting settings that are valid but do not have the effect that they ask for.
-    package func hostingWarnings(as membership: ReplicaMembership) -> [HostedStatus.Notice] {
+    package func hostingWarnings(as membership: ReplicaMembership) -> [Problem] {
         let tables =
             registry.hosted.map {
                 (
@@ -50,48 +51,42 @@ extension NodeConfiguration {
                     requires: $0.requiresReplicas
                 )
             }
-        var warnings: [HostedStatus.Notice] = []
+        var warnings: [Problem?] = []
         for table in tables {
-            if table.replicas == 1, table.requires {
-                warnings.append(
-                    .init(
-                        "\(table.name): require_replicas has no effect with replicas = 1",
-                        remedy: "raise replicas, or remove require_replicas"))
+            if table.replicas > 1 {
+                warnings.append(warning(forReplicas: table.replicas, of: table.name, as: membership))
+            } else if table.requires {
+                warnings.append(Problem(.requireReplicasWithoutEffect, subject: table.name))
             }
-            guard table.replicas > 1, let (cause, remedy) = obstacle(membership) else { continue }
-            let effect = table.requires ? "every push is refused" : "pushes are stored only on this node"
-            warnings.append(
-                .init(
-                    "\(table.name) has replicas = \(table.replicas), but \(cause), so \(effect)",
-                    remedy: "\(remedy), or set replicas = 1"))
         }
-        return warnings + store.maxUnused.compactMap { warning(forAgeLimit: $0.pattern) }
+        warnings += store.maxUnused.map { warning(forAgeLimit: $0.pattern) }
+        return warnings.compactMap { $0?.worded(for: siteNode) }
     }
 
-    private func obstacle(_ membership: ReplicaMembership) -> (cause: String, remedy: String)? {
+    /// Commands show the warnings without a registry, which would select the remedies for an enrolled node.
+    private var siteNode: Problem.SiteNode? {
+        guard case .enrolled(let enrollment) = mode.site else { return nil }
+        return Problem.SiteNode(site: enrollment.profile.site.name, node: enrollment.key)
+    }
+
+    private func warning(forReplicas count: Int, of table: String, as membership: ReplicaMembership)
+        -> Problem?
+    {
         switch membership {
         case .replicating, .unknown: nil
-        case .standalone:
-            (
-                "this node is not in a cluster",
-                mode.isEnrolled
-                    ? mode.standaloneRemedy
-                    : "form one with `edgenode cluster init --role private` or `edgenode join`"
-            )
+        case .standalone: Problem(.replicasWithoutCluster, subject: table, ["replicas": "\(count)"])
+        case .withoutPrivateRole where mode.cluster.list == nil:
+            Problem(.replicasWithoutRole, subject: table, ["replicas": "\(count)"])
         case .withoutPrivateRole:
-            (
-                "this node lacks the cluster role `private`",
-                mode.cluster.remedy(granting: "private", to: "NODE")
-            )
+            Problem(.replicasWithoutListedRole, subject: table, ["replicas": "\(count)"])
         }
     }
 
     /// Returns a warning if every name that a `store.max_unused` pattern can match is hosted.
-    private func warning(forAgeLimit pattern: String) -> HostedStatus.Notice? {
+    private func warning(forAgeLimit pattern: String) -> Problem? {
         let literal = String(decoding: TextPattern(pattern).beginning, as: UTF8.self)
-        let text = "store.max_unused: \"\(pattern)\" has no effect, because it matches only hosted content"
         if registry.hosted.contains(where: { literal.hasPrefix("\(Repository.prefix)\($0.host)/") }) {
-            return .init(text, remedy: "use [[registry.hosted.retention]] or expire_untagged instead")
+            return Problem(.ageLimitOnHostedImages, subject: pattern)
         }
         // A table covers all paths below the ones that it matches, so the complete path elements decide.
         let rest = literal.dropFirst("go/".count)
@@ -99,7 +94,6 @@ extension NodeConfiguration {
             let path = try? ModulePath(String(rest[..<end])),
             go.hosted.contains(where: { $0.modules.matches(path) })
         else { return nil }
-        return .init(
-            text, remedy: "remove the pattern, and delete old versions with `edgenode rm --yes NAME`")
+        return Problem(.ageLimitOnHostedModules, subject: pattern)
     }
 }

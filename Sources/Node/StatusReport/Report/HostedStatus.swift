@@ -1,3 +1,4 @@
+import Problems
 import Support
 
 /// The health of the images and modules that were pushed to a node or its replicas (docs/hosting.md).
@@ -33,6 +34,8 @@ public struct HostedStatus: Sendable, Codable, Equatable {
 
         package init(_ text: String, remedy: String) { (self.text, self.remedy) = (text, remedy) }
 
+        package init(_ problem: Problem) { self.init(problem.text, remedy: problem.remedy) }
+
         public var description: String { remedy.isEmpty ? text : "\(text); \(remedy)" }
     }
 
@@ -59,11 +62,7 @@ public struct HostedStatus: Sendable, Codable, Equatable {
     static let hiddenName = "(private)"
 }
 
-/// The wording that the status, the status page, `doctor`, `verify` and the alarms share.
 extension HostedStatus {
-    package static let lossRemedy =
-        "push or publish it again, or restore it from a backup with `edgenode restore DIR`"
-
     /// The totals, in one line.
     package var summary: String {
         guard isKnown, let missing, let unavailable, let underReplicated else {
@@ -73,52 +72,69 @@ extension HostedStatus {
             "\(missing.total) missing, \(unavailable.total) unavailable, \(underReplicated.total) under-replicated"
     }
 
+    /// The problems that the lists of content amount to, the most severe first.
+    package var contentProblems: [Problem] {
+        [
+            missing.flatMap(Self.problem(missing:)), unavailableProblem, underReplicatedProblem,
+            unconfiguredProblem,
+        ]
+        .compactMap(\.self)
+    }
+
+    /// Rewords the problems that list hosted content with the names in this status, which a viewer may see.
+    package func naming(_ problems: [Problem]) -> [Problem] {
+        let codes: [ProblemCode] = [
+            .hostedContentMissing, .hostedContentUnavailable, .hostedContentUnderReplicated,
+        ]
+        let visible = contentProblems
+        return problems.map { problem in
+            guard codes.contains(where: problem.has) else { return problem }
+            // The registry can be a moment ahead of the lists.
+            let facts = visible.first { $0.code == problem.code }?.facts ?? ["names": Self.hiddenName]
+            return Problem(
+                code: problem.code, severity: problem.severity, subject: "", facts: facts,
+                since: problem.since)
+        }
+    }
+
+    package static func problem(missing: List) -> Problem? {
+        missing.names.map { Problem(.hostedContentMissing, ["names": $0]) }
+    }
+
+    private var unavailableProblem: Problem? {
+        unavailable?.names.map { Problem(.hostedContentUnavailable, ["names": $0]) }
+    }
+
+    private var underReplicatedProblem: Problem? {
+        underReplicated?.names.map { Problem(.hostedContentUnderReplicated, ["names": $0]) }
+    }
+
+    private var unconfiguredProblem: Problem? {
+        guard let names = unconfigured.names else { return nil }
+        return isUnconfiguredShared == true
+            ? Problem(.bucketContentUnconfigured, ["names": names])
+            : Problem(.hostedContentUnconfigured, ["names": names])
+    }
+}
+
+/// For `verify`, and for the status of a node that is too old to list its problems.
+extension HostedStatus {
     /// The conditions that make pulls fail or lose changes.
     package var problems: [Notice] {
-        [
-            missing.flatMap(Self.notice(missing:)), unavailableNotice,
-            logFailure.map {
-                Notice(
-                    "cannot write the log of hosted content: \($0)",
-                    remedy: "free disk space or repair the disk")
-            },
-        ].compactMap(\.self)
+        let ofLog = logFailure.map { [Problem(.hostedLogUnwritable, ["reason": $0])] } ?? []
+        return (contentProblems.errors + ofLog).map { Notice($0) }
     }
 
     /// The conditions under which all content is served, but is less safe than the operator may assume.
     package var cautions: [Notice] {
-        let short = underReplicated?.names.map {
-            Notice(
-                "hosted content has too few replicas: \($0)",
-                remedy:
-                    "if this persists, check that enough nodes are running with the same table, the cluster role `private` and free space"
-            )
-        }
-        return [short, unconfiguredNotice].compactMap(\.self) + warnings
+        contentProblems.filter { $0.severity == .warning }.map { Notice($0) } + warnings
     }
 
-    package static func notice(missing: List) -> Notice? {
-        missing.names.map { Notice("hosted content is missing: \($0)", remedy: lossRemedy) }
-    }
+    package static func notice(missing: List) -> Notice? { problem(missing: missing).map { Notice($0) } }
 
-    package var unavailableNotice: Notice? {
-        unavailable?.names.map {
-            Notice(
-                "hosted content is on no reachable node: \($0)",
-                remedy: "start or reconnect the other nodes; if they are lost, \(Self.lossRemedy)")
-        }
-    }
+    package var unavailableNotice: Notice? { unavailableProblem.map { Notice($0) } }
 
-    package var unconfiguredNotice: Notice? {
-        unconfigured.names.map {
-            Notice(
-                "hosted content is kept, but has no [[registry.hosted]] or [[go.hosted]] table: \($0)",
-                remedy: isUnconfiguredShared == true
-                    ? "it is in the bucket, where other nodes may use it; add the table, or check bucket.url and `edgenode bucket owners`"
-                    : "restore the table (`edgenode restore` brings back a lost conf.d/setup.toml); only if the content is obsolete, delete it with `edgenode rm --yes NAME`"
-            )
-        }
-    }
+    package var unconfiguredNotice: Notice? { unconfiguredProblem.map { Notice($0) } }
 }
 
 extension HostedStatus.List {

@@ -5,6 +5,7 @@ import Gossip
 import Logging
 import NIOPosix
 import PeerExchange
+import Problems
 import Support
 import Synchronization
 import Upstream
@@ -112,6 +113,16 @@ package final class IdentityService: ExternalIdentities {
     }
 
     package var disabledProviders: [String] { settings.providers.filter(\.isDisabled).map(\.name) }
+
+    /// Returns why no token of the provider is accepted. A failed fetch is no problem while earlier keys are in use.
+    package func problem(ofProvider name: String) -> Problem? {
+        if disabledProviders.contains(name) { return Problem(.oidcProviderDisabled, subject: name) }
+        let failure = state.withLock { $0.keys[name] == nil ? $0.failures[name] : nil }
+        return failure.map { Problem(.oidcKeysMissing, subject: name, ["reason": $0]) }
+    }
+
+    /// Why no login is accepted, if the saved revocations cannot be read.
+    package var revocationProblem: Problem? { logins.damage }
 
     // MARK: tokens
 
@@ -269,7 +280,8 @@ package final class IdentityService: ExternalIdentities {
 
     private func refusal(of token: LoginToken) -> String? {
         if Int64(time(nil)) >= token.expires { return "the login has expired; run edgenode login" }
-        return logins.damage ?? (logins.isRevoked(token) ? "the login was revoked; run edgenode login" : nil)
+        if let damage = logins.damage { return damage.description }
+        return logins.isRevoked(token) ? "the login was revoked; run edgenode login" : nil
     }
 
     // MARK: keys

@@ -2,6 +2,7 @@ import Glibc
 import Gossip
 import Logging
 import PeerExchange
+import Problems
 import Support
 import Synchronization
 
@@ -20,7 +21,7 @@ final class LoginAuthority: Sendable {
     static let path = "/api/v1/oidc/revocations"
 
     /// Why no login is accepted, if the saved revocations cannot be read.
-    let damage: String?
+    let damage: Problem?
     let users: KnownUsers
     private let keys: [NodeID]
     private let revocationsFile: StateFile
@@ -38,12 +39,8 @@ final class LoginAuthority: Sendable {
         issuersFile = StateFile("\(directory)/issuers")
         var saved: [UInt8]?
         do { saved = try revocationsFile.read() ?? [UInt8]() } catch { saved = nil }
-        damage =
-            saved?.split(separator: 10).allSatisfy { Self.open($0) != nil } == true
-            ? nil
-            : "identity/revocations in the node's data directory is unreadable, so no login is accepted; "
-                + "restore it, or remove it to accept revoked logins again, and reload"
-        if let damage { logger.critical("\(damage)") }
+        let isIntact = saved?.split(separator: 10).allSatisfy { Self.open($0) != nil } == true
+        damage = isIntact ? nil : Problem(.loginRevocationsUnreadable)
         mergeLists(saved ?? [], isTrusted: true)
     }
 
@@ -104,7 +101,7 @@ final class LoginAuthority: Sendable {
     /// Runs `change` and saves the lists. The file is read first, because the service of the previous configuration
     /// may have written it since this one was created.
     private func update(_ change: @escaping @Sendable () -> Void) async throws {
-        if let damage { throw CommandFailure(.unavailable, damage) }
+        if let damage { throw CommandFailure(.unavailable, damage.description) }
         try await lock.locked { @Sendable [self] in
             let saved = (try? await revocationsFile.load()) ?? []
             mergeLists(saved, isTrusted: true)
