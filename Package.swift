@@ -627,6 +627,7 @@ let testSuites: [Target] = [
     tests(
         "EdgeNodeTests",
         [
+            "OperatorAPI", "ContentAdmin", "FleetHeadOffice", "FleetModel",
             "Support", "Holds", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
             "NodeEnvironment", "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig", "PullThrough",
             "OCI", "Prefetch", "Warming", "GoModule", "Access", "Routing", "StatusReport", "HostedLog",

@@ -3,6 +3,7 @@
 import re
 from collections import namedtuple
 
+from declared_routes import ADMIN_PREFIX, declarations
 from harness import ROOT
 from upstreams import digest_of, module_zip
 
@@ -12,8 +13,8 @@ UPLOAD = "0" * 32
 # Not a URL, so that no node asks it for anything.
 ISSUER = "matrix"
 
-# `route` is the name in the sources. `needs` maps methods to the right that they need; all other methods must be
-# refused. `allowed` has the statuses for callers with that right.
+# `route` is the name in the sources, or the declared path of an operator route. `needs` maps methods to the right that they
+# need; all other methods must be refused. `allowed` has the statuses for callers with that right.
 Row = namedtuple("Row", "route path needs allowed body headers", defaults=(None, None))
 
 
@@ -63,8 +64,8 @@ def module_rows(path):
 
 def contents_rows(name):
     return [
-        Row("accountPath", f"/api/v1/contents/why?name={name}", reading("why"), {200}),
-        Row("path", f"/api/v1/contents?name={name}&dry_run=true", {"DELETE": "admin"}, {200, 404}),
+        Row("/api/v1/contents/why", f"/api/v1/contents/why?name={name}", reading("why"), {200}),
+        Row("/api/v1/contents", f"/api/v1/contents?name={name}&dry_run=true", {"DELETE": "admin"}, {200, 404}),
     ]
 
 
@@ -74,32 +75,32 @@ NODE_ROWS = [
     Row('"/"', "/?fleet", reading("status"), {200}),
     Row('"/"', "/?rollout=absent", reading("status"), {404}),
     Row('"/"', "/?image=mirror.test/public/app", reading("status"), {200, 404}),
-    Row("statusPath", "/api/v1/fleet", reading("status"), {200}),
+    Row("/api/v1/fleet", "/api/v1/fleet", reading("status"), {200}),
     Row("ReadinessQuery.path", "/api/v1/fleet/ready", reading("status"), {400}),
-    Row("statusPath", "/api/v1/fleet?site=absent", {"DELETE": "administrator"}, {400}),
-    Row("RecoveryRequest.path", "/api/v1/fleet/recovery", {"POST": "administrator"}, {400}),
-    Row("rolloutsPath", "/api/v1/rollouts/absent", {**reading("revisions"), "POST": "administrator", "DELETE": "administrator"}, {400}),
-    Row("SiteChange.path", "/api/v1/sites?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
-    Row("SettingsChange.path", "/api/v1/sites/settings?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
-    Row("DiagnosticQuery.path", "/api/v1/sites/diagnostics", {"POST": "operator"}, {400}),
+    Row("/api/v1/fleet", "/api/v1/fleet?site=absent", {"DELETE": "administrator"}, {400}),
+    Row("/api/v1/fleet/recovery", "/api/v1/fleet/recovery", {"POST": "administrator"}, {400}),
+    Row("/api/v1/rollouts/{name}", "/api/v1/rollouts/absent", {**reading("revisions"), "POST": "administrator", "DELETE": "administrator"}, {400}),
+    Row("/api/v1/sites", "/api/v1/sites?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
+    Row("/api/v1/sites/settings", "/api/v1/sites/settings?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
+    Row("/api/v1/sites/diagnostics", "/api/v1/sites/diagnostics", {"POST": "operator"}, {400}),
     Row("JoinRequest.path", "/api/v1/sites/join", {"POST": "nothing"}, {400}),
     Row("NodeAdmission.path", "/api/v1/head-office/join", {"POST": "nothing"}, {400}),
     # Only an enrolled node may read this.
     Row("SiteProfile.path", "/api/v1/sites/self", {}, set()),
     Row("DiagnosticRequest.path", "/api/v1/fleet/diagnostics", {}, set()),
-    Row("rolloutsPath", "/api/v1/rollouts/absent/plan", {"POST": "administrator"}, {400}),
+    *(Row(f"/api/v1/rollouts/{{name}}/{verb}", f"/api/v1/rollouts/absent/{verb}", {"POST": "administrator"}, {400}) for verb in ("plan", "promote", "rollback")),
     Row("SyncResponder.path", "/api/v1/fleet/sync?rollout=absent", {"GET": "settings"}, {404}),
     Row("PollRequest.path", "/api/v1/fleet/poll", {"GET": "nothing"}, {422}),
     Row("PackResponder.path", "/api/v1/fleet/pack", {"POST": "settings"}, {422}),
-    Row("Self.pinsPath", "/api/v1/pins?pattern=absent", {**reading("operator"), "POST": "operator", "DELETE": "operator"}, {200}),
-    Row("Self.peersPath", "/api/v1/peers", reading("operator"), {200}),
+    Row("/api/v1/pins", "/api/v1/pins?pattern=absent", {**reading("operator"), "POST": "operator", "DELETE": "operator"}, {200}),
+    Row("/api/v1/peers", "/api/v1/peers", reading("operator"), {200}),
     Row('"/api/v1/status"', "/api/v1/status", reading("status"), {200}),
     Row('"/metrics"', "/metrics", reading("status"), {200}),
     Row('"/healthz"', "/healthz", reading("nothing"), {200}),
     Row('"/readyz"', "/readyz", reading("nothing"), {200}),
-    Row("path", "/api/v1/contents", reading("status"), {200}),
+    Row("/api/v1/contents", "/api/v1/contents", reading("status"), {200}),
     Row(
-        "AlarmAcknowledgementResponder.path",
+        "/api/v1/alarms",
         "/api/v1/alarms?until=2000-01-01T00:00:00.000Z",
         {"DELETE": "operator", "POST": "operator"},
         {303},
@@ -115,7 +116,7 @@ NODE_ROWS = [
     Row('"/v2/"', "/v2/token?scope=repository:a/b:pull", reading("nothing"), {200}),
     Row("catalog", "/v2/_catalog", reading("status"), {200}),
     Row('"/sumdb/"', "/sumdb/sum.test/latest", reading("nothing"), {404}),
-    Row("ScanReport.path", "/api/v1/scan", reading("status"), {200}),
+    Row("/api/v1/scan", "/api/v1/scan", reading("status"), {200}),
     Row("ScanResponder.pagePath", "/scan", reading("status"), {200}),
     Row("DatabaseResponder.path", "/vulndb/index/db.json", reading("nothing"), {404}),
     Row("IdentityService.keysPath", f"/api/v1/oidc/keys?name=corp&issuer={ISSUER}", {"GET": "nothing"}, {200}),
@@ -136,9 +137,9 @@ NODE_ROWS = [
 
 
 def routes_in_sources():
-    """Every path that is given to a router, and every case of the requests that the protocols parse."""
+    """Every operator route, every other path that is given to a router, and every case of the requests that the protocols parse."""
     sources = {path.name: path.read_text() for path in (ROOT / "Sources").rglob("*.swift")}
-    routes = set()
+    routes = {route.path for route in declarations() if not route.path.startswith(ADMIN_PREFIX)}
     for text in sources.values():
         routes.update(re.findall(r"Route\(\s*\.(?:exact|prefix)\((.+?)\),", text))
     enums = [

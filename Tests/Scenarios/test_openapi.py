@@ -5,6 +5,7 @@ import re
 import unittest
 
 from access_routes import ABSENT, NODE_ROWS
+from declared_routes import declarations
 from harness import ROOT, token, token_table, wait_until
 from identity_provider import Provider, bearer
 from openapi import (
@@ -37,17 +38,12 @@ IMAGES = {tag: Image(tag) for tag in ("5", "6", "old")}
 
 def paths_in_sources():
     sources = {path.name: path.read_text() for path in (ROOT / "Sources").rglob("*.swift")}
-    paths = set()
+    paths = {route.path for route in declarations()}
     for text in sources.values():
         paths.update(re.findall(r'"(/api/v1/[\w/-]+)"', text))
-        for base in re.findall(r'let path = "(/api/v1/[\w/-]+)"', text):
-            paths.update(base + rest for rest in re.findall(r'static let \w+ = path \+ "([\w/-]+)"', text))
-        paths.update(f"{API}admin/{name}" for name in re.findall(r'AdminCall<[^(]+>\(\s*"([^"]+)"', text))
     backup = re.search(r"enum Call: String \{(.*?)static", sources["BackupResponder.swift"], re.DOTALL)[1]
     paths.update(f"{API}admin/backup/{name}" for name in re.findall(r"\w+", backup) if name != "case")
-    verbs = re.findall(r'case \("([\w-]+)", 2\)', sources["FleetResponder.swift"])
-    paths.update(API + "rollouts/{name}" + rest for rest in ["", *(f"/{verb}" for verb in verbs)])
-    return paths - {API + "admin/", API + "rollouts/"}
+    return paths - {API + "admin/"}
 
 
 class OpenAPIFile(unittest.TestCase):
