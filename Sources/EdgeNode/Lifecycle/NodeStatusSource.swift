@@ -102,8 +102,8 @@ final class NodeStatusSource: StatusSource {
     private func addingProblems(to status: NodeStatus) async -> NodeStatus {
         var status = status
         let snapshot = await registry.snapshot()
-        let checks = [ContainerdCheck.check(in: snapshot), MembershipWatcher.check(in: snapshot)].compactMap(
-            \.self)
+        let derived = [ContainerdCheck.check(in: snapshot), MembershipWatcher.check(in: snapshot)]
+        let checks = derived.compactMap(\.self)
         if !checks.isEmpty { status.checks = (status.checks ?? []) + checks }
         status.setProblems(from: snapshot, siteName: fleet.service.site.name)
         return status
@@ -114,10 +114,9 @@ final class NodeStatusSource: StatusSource {
             version: Version.text, uptimeSeconds: Int((ContinuousClock.now - start) / .seconds(1)))
         status.name = name
         status.store = await store.status() ?? NodeStatus.Store()
-        let checks = upstreams.withLock { $0 }.checks()
-        let others = await [store.guaranteeCheck(), hostedSpace.check(), HeadOfficeReport.check()].compactMap(
-            \.self)
-        if !checks.isEmpty || !others.isEmpty { status.checks = checks + others }
+        let others = await [store.guaranteeCheck(), hostedSpace.check(), HeadOfficeReport.check()]
+        let checks = upstreams.withLock { $0 }.checks() + others.compactMap(\.self)
+        if !checks.isEmpty { status.checks = checks }
         await fleet.complete(&status)
         return status
     }

@@ -55,8 +55,7 @@ package enum BucketChecks {
                     "to push and delete there, run: edgenode bucket attach"))
         }
         if listing.contains(where: { $0.key == BucketStore.incomplete }) {
-            findings.append(
-                .bad(subject, Problem(.bucketObjectsExpired, subject: "\(bucket.location)").description))
+            findings.append(Finding(subject, Problem(.bucketObjectsExpired, subject: "\(bucket.location)")))
         }
         if let key = BucketLog.missingSegments(in: listing).first {
             findings.append(
@@ -70,7 +69,7 @@ package enum BucketChecks {
     private static func lifecycle(of store: BucketStore) async -> [Finding] {
         do {
             if let problem = try await store.lifecycleProblem() {
-                return [.bad(subject, problem.description)]
+                return [Finding(subject, problem)]
             }
             guard try await store.bucket.isVersioned() else { return [] }
             let rules = try await store.bucket.lifecycleRules(for: [BucketStore.log])

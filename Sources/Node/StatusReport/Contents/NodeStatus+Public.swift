@@ -71,6 +71,7 @@ extension NodeStatus {
         view.hosted?.missing = await hosted?.missing?.view(for: viewer)
         view.hosted?.unavailable = await hosted?.unavailable?.view(for: viewer)
         view.hosted?.underReplicated = await hosted?.underReplicated?.view(for: viewer)
+        if let hosted = view.hosted { view.activeProblems = view.activeProblems.map(hosted.naming) }
         return view
     }
 

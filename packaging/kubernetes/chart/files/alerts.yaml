@@ -21,7 +21,9 @@ groups:
       - alert: EdgenodeProblem
         expr: >-
           sum by (job, instance, code) (edgenode_problem{severity=~"error|critical",
-          code!~"store_not_writable|tls_certificate_expired|rollout_failed",
+          code!~"store_not_writable|tls_certificate_expired|rollout_failed|webhook_failing|webhook_queue_full",
+          code!~"hosted_content_missing|hosted_content_unavailable|hosted_log_unwritable",
+          code!~"hosted_space_without_retention|hosted_space_without_expiry|hosted_space_despite_retention",
           code!~"standalone|standalone_join_failed|standalone_wrong_key|node_key_shared|peer_key_shared"}) > 0
         for: 15m
         labels: {severity: warning}
@@ -209,7 +211,8 @@ groups:
       - alert: EdgenodeSiteProblem
         expr: >-
           max by (site, code) (edgenode_site_problem{severity=~"error|critical|fatal",
-          code!~"node_cloned|clock_ahead|clock_behind|rollout_failed"})
+          code!~"node_cloned|clock_ahead|clock_behind|rollout_failed",
+          code!~"deltas_lack_space|deltas_lack_memory|deltas_lack_encoder|deltas_lack_base|deltas_queue_full|deltas_failed"})
           unless on (site) edgenode_site_up == 0
         for: 30m
         labels: {severity: warning}
