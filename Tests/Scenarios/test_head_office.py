@@ -180,6 +180,7 @@ class Restored(OfficeScenario):
         self.assertEqual(setup.read_text(), original)
         hq.command("reload")
         wait_until(lambda: pins(hq) == pinned, "the pins return", 30)
+        wait_until(lambda: not re.search("PROBLEM.*failed to pin", hq.command("status").stdout), "the problem ends")
 
     def test_the_released_setup_file_is_restored_with_the_identity(self):
         for more, options, is_restored in ("", [], True), ("", ["--no-identity"], False), ('[[registry.hosted]]\nname = "site"\n', [], False):
@@ -398,7 +399,7 @@ class Replicated(OfficeScenario):
         wait_until(lambda: not candidates(), "a replica is no candidate", 30)
         other.write("conf.d/z.toml", '[registry]\nhosts = ["other.test"]\n')
         other.command("reload")
-        self.shows(self.hq, "sites cannot fail over to other: give both nodes the same registry.hosts")
+        self.shows(self.hq, "sites cannot fail over to other: it hosts other names; give both nodes the same registry.hosts")
         self.hq.command("cluster", "withdraw", key_of(other), "private")
         wait_until(lambda: candidates() == ["office"], "the member is a candidate again", 30)
         self.add_site("shop-b")

@@ -55,8 +55,11 @@ def metrics(node):
 
 
 def await_alarm(node, text):
+    def alarm():
+        return next((line for line in node.command("alarms").stdout.splitlines() if text in line), None)
+
     wait_until(lambda: text in node.log, f"the log says {text!r}")
-    return next(line for line in node.command("alarms").stdout.splitlines() if text in line)
+    return wait_until(alarm, f"an alarm says {text!r}")
 
 
 def doctor(node):

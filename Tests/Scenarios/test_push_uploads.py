@@ -8,6 +8,7 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import parse_qs, urlsplit
 
+from cluster import status
 from full_stores import FullStores, leave_room
 from harness import wait_until
 from upstreams import Image, Registry, digest_of, error
@@ -171,8 +172,10 @@ class PushUploads(FullStores):
         self.expect(self.site.push(APP, "1", image_of(4 * MIB)), 201)
         wait_until(lambda: "makes no progress" in self.site.log, "the alarm")
         self.expect(self.site.push(APP, "2", Image("later")), 201)
+        self.assertEqual([problem["code"] for problem in status(self.site)["active_problems"]], ["queued_push_stalled"])
         self.site.command("rm", "--yes", f"{APP}:1")
         wait_until(lambda: self.registry.digest("app", "2"), "the later push arrives", seconds=40)
+        self.assertEqual(status(self.site)["active_problems"], [])
         self.assertEqual(len(self.registry.patches), 3)
 
     def test_all_pushes_together_keep_to_the_bandwidth_limit(self):

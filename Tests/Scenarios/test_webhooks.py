@@ -33,6 +33,10 @@ def alarms(node):
     return node.command("alarms").stdout
 
 
+def problems(node):
+    return {(problem["code"], problem["severity"]) for problem in status(node)["active_problems"]}
+
+
 class Endpoint(Server):
     def __init__(self, status=204):
         self.status, self.attempts = status, []
@@ -158,9 +162,30 @@ class Webhooks(ClusterScenario):
         endpoint.status = 204
         self.assertEqual([tag for _, tag in endpoint.summary(3)], tags[-3:])
         wait_until(lambda: metric(node, "failing_seconds") == metric(node, "queued_events") == 0, "the recovery")
+        wait_until(lambda: not problems(node), "both problems end")
         self.assertNotIn("/elsewhere", {attempt.path for attempt in endpoint.attempts})
         shown = node.log + node.ask("GET", "/metrics").body.decode() + json.dumps(status(node))
         self.assertNotRegex(shown, f"private-path|private-query|{SECRET[6:20]}")
+
+    def test_a_failing_endpoint_is_a_problem_until_it_recovers_or_is_removed(self):
+        endpoint = self.serve(Endpoint(500))
+        node = self.start(endpoint, 'alarm_after = "1s"\n')
+        failing = {("webhook_failing", "critical")}
+        self.expect(node.push("site/app", "1", Image("a")), 201)
+        wait_until(lambda: problems(node) == failing, "the problem begins")
+        self.assertIn("keep failing", node.command("alarms", "--seen").stdout)
+        self.assertRegex(node.command("status").stdout, "PROBLEM +deliveries to the webhook hook keep failing.*check the endpoint")
+        endpoint.status = 204
+        wait_until(lambda: not problems(node), "the problem ends")
+        self.assertEqual(alarms(node), "")
+
+        endpoint.status = 500
+        self.expect(node.push("site/app", "2", Image("b")), 201)
+        wait_until(lambda: problems(node) == failing, "the problem begins again")
+        node.configure(HOSTED)
+        node.command("reload")
+        self.assertEqual(problems(node), set())
+        self.assertEqual(alarms(node).count("keep failing"), 1)
 
     def test_events_that_the_disk_refuses_are_saved_later(self):
         endpoint = self.serve(Endpoint(500))
@@ -172,6 +197,7 @@ class Webhooks(ClusterScenario):
         self.assertIn("cannot store the events", alarms(node))
         directory.unlink()
         wait_until((directory / "hook.queue").exists, "the event is saved")
+        wait_until(lambda: not problems(node), "the problem ends")
         node.stop()
         endpoint.status = 204
         node.start()

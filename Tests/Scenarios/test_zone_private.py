@@ -132,7 +132,7 @@ class Modules(ZoneScenario):
         self.assertEqual(self.get(first), moved)
         second.command("rm", f"{MODULE}@v1.0.0")
         self.assertIn(b"SECURITY ERROR", self.expect(second.ask("GET", FILES[2]), 502).body)
-        self.assertIn("ALARM", second.log)
+        self.assertIn("edgenode rm --forget-checksum", second.command("alarms").stdout)
         self.proxy.down = True
         for _ in range(4):
             self.expect(second.ask("GET", FILES[1]), 502, 503)

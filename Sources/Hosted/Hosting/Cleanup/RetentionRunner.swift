@@ -339,16 +339,18 @@ package final class RetentionRunner: Sendable {
         await running.locked {
             let obstacles = paused.obstacles
             guard !obstacles.isEmpty else { return }
-            let disputed = Set(
-                registries.filter { !content.nodesWithOtherRules(than: $0).isEmpty }.map(\.host))
             let knowsSites = await unreportedSites.isReadable
             let remaining = obstacles.filter { repository, obstacle in
-                switch obstacle {
-                case .otherRules:
-                    content.tables.registry(of: .repository(repository)).map { disputed.contains($0.host) }
-                        ?? false
+                let group = HostedGroup.repository(repository)
+                guard let registry = content.tables.registry(of: group) else { return false }
+                return switch obstacle {
+                case .otherRules: !content.nodesWithOtherRules(than: registry).isEmpty
                 case .unknownSites: !knowsSites
-                default: true
+                // An operator may have confirmed on another node.
+                case .minutes: !content.isRetentionConfirmed(in: group, of: registry)
+                case .mostImages(let deleted, let total):
+                    deleted == total || !content.isRetentionConfirmed(in: group, of: registry)
+                case .unreachable, .notRunning, .changed, .unreportedSites: false
                 }
             }
             if remaining.count < obstacles.count { paused.replace(with: remaining) }

@@ -34,7 +34,7 @@ package final class HostedHealthMonitor: Sendable {
     /// Counting replicas blocks for long if many are missing.
     package static let threads = Result { try BlockingPool(name: "health", threads: 1) }
     /// The most names in each list of the status.
-    private static let listLimit = 20
+    static let listLimit = 20
     /// A report that took longer than this is cached.
     private static let cheap = Duration.milliseconds(20)
     /// The shortest time between two checks for the alarm.
@@ -66,34 +66,40 @@ package final class HostedHealthMonitor: Sendable {
     }
 
     /// Returns the current report, and sets its problems. One that was expensive to compute is reused for up to 30 seconds.
-    package func report() async -> Report {
-        if content.tables.isEmpty, content.hosted.read({ !$0.hasContent }) { return publish(Report()) }
-        // Concurrent callers queue on the one thread, and find the result of the first in the cache.
-        let report = try? await Self.threads.get().run { self.publish(self.cachedReport()) }
-        return report ?? Self.report(HostedHealth.unknown, tables: content.tables)
-    }
+    package func report() async -> Report { await report(isPeriodic: false) }
 
     /// Keeps the problems current and raises the alarms about missing content, until the task is cancelled.
     package func run() async {
         await PeriodicTask.run {
-            let report = await self.report()
-            if report.hosted?.isKnown != false {
-                let new = missing.withLock { $0.check(report.unreadable) }
-                if let problem = HostedStatus.problem(missing: .init(new, limit: Self.listLimit)) {
-                    logger.problems.record(problem)
-                }
-            }
+            let report = await self.report(isPeriodic: true)
             return min(max(Self.interval, report.cost * 50), .seconds(60))
         }
     }
 
+    private func report(isPeriodic: Bool) async -> Report {
+        let hostsNothing = content.tables.isEmpty && content.hosted.read { !$0.hasContent }
+        if hostsNothing { return publish(Report(), isPeriodic: isPeriodic) }
+        // Concurrent callers queue on the one thread, and find the result of the first in the cache.
+        let report = try? await Self.threads.get().run {
+            self.publish(self.cachedReport(), isPeriodic: isPeriodic)
+        }
+        return report ?? Self.report(HostedHealth.unknown, tables: content.tables)
+    }
+
     /// Sets the problems of a report, and returns it with the warnings about settings.
-    private func publish(_ report: Report) -> Report {
+    private func publish(_ report: Report, isPeriodic: Bool) -> Report {
         var report = report
         let warnings = report.hosted == nil ? [] : settingsWarnings
         report.hosted?.warnings = warnings.map { HostedStatus.Notice($0) }
-        let problems = (report.hosted?.contentProblems ?? []) + warnings
-        missing.withLock { logger.problems.set($0.rating(problems), for: .node("hosted content")) }
+        let others =
+            (report.hosted?.contentProblems ?? []).filter { !$0.has(.hostedContentMissing) } + warnings
+        let isCheck = isPeriodic && report.hosted?.isKnown != false
+        let unreadable = report.unreadable
+        missing.withLock { missing in
+            let decision = missing.decide(unreadable, isPeriodic: isCheck)
+            logger.problems.set([decision.problem].compactMap(\.self) + others, for: .node("hosted content"))
+            if let alarm = decision.alarm { logger.problems.record(alarm) }
+        }
         return report
     }
 
