@@ -104,8 +104,8 @@ actor FleetReplicator: InventoryReplicator {
     func run() async {
         await PeriodicTask.run(every: .seconds(1), clock: clock) {
             _ = await pullFromAll()
-            // This logs the start of a problem, even if nobody reads the registry.
-            if !Task.isCancelled { logger.problems.set(problems, for: Self.problemSource) }
+            // This logs a failed pull, even if nobody reads the registry.
+            if !failures.isEmpty { logger.problems.set(problems, for: Self.problemSource) }
         }
     }
 
