@@ -247,7 +247,8 @@ let security: [Target] = [
 
 let fleet: [Target] = [
     library("FleetModel", ["Support", "Problems", "Gossip", "Bandwidth", "OCI"]),
-    library("FleetPlan", ["Support", "Gossip", "Bandwidth", "FleetModel", "Problems"]),
+    library(
+        "FleetPlan", ["Support", "Gossip", "Bandwidth", "Upstream", "NodeConfig", "FleetModel", "Problems"]),
     library("FleetUpgrade", ["Support", "Certificates", "OCI"], compact),
     library(
         "FleetPack",
@@ -286,7 +287,7 @@ let fleet: [Target] = [
         "FleetSiteJoin",
         [
             "Support", "Bandwidth", "Certificates", "Upstream", "Gossip", "Access", "AutoTLS", "FleetModel",
-            "HTTPFront", "NodeConfig",
+            "FleetPlan", "HTTPFront", "NodeConfig",
             "NodeEnvironment", "NodeCluster", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
             "Problems",
         ], compact),
@@ -415,7 +416,7 @@ let topLevel: [Target] = [
             "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy", "Vulnerabilities",
             "ObjectStorage", "BucketStore", "CCryptoSetup", "CHeap", "CVersion", "ArgumentParser",
             "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "FeatureSettings", "FleetSiteJoin",
-            "FleetPack", "NIOSSL", "ZoneCopies", "CopyPlacement",
+            "FleetPack", "FleetPlan", "NIOSSL", "ZoneCopies", "CopyPlacement",
         ], compact),
 ]
 
@@ -545,7 +546,10 @@ let testSuites: [Target] = [
     tests("FleetSiteTests", ["FleetSite", "Gossip", "FleetModel", "NodeTestSupport", "Logging"]),
     tests(
         "FleetPlanTests",
-        ["FleetPlan", "FleetModel", "Support", "Bandwidth", "Gossip", "OCI", "ServerTesting"]),
+        [
+            "FleetPlan", "FleetModel", "Support", "Bandwidth", "Gossip", "OCI", "ServerTesting", "NodeConfig",
+            "Problems", "Upstream",
+        ]),
     tests(
         "FleetHeadOfficeTests",
         [

@@ -53,7 +53,7 @@ struct RunCommand: AsyncParsableCommand {
             }
             return parsed.configuration
         }
-        let settings = SettingsUpdater(logger: logger)
+        let settings = SettingsStore(logger: logger)
         func launch(
             _ configuration: NodeConfiguration, replacing previous: Node? = nil,
             change: KubernetesMembership.Change? = nil

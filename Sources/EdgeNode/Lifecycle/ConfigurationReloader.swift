@@ -152,7 +152,6 @@ final class ConfigurationReloader: Sendable {
         logger.problems.set([], for: Self.secretSource)
         try replace(fronts)
         fronts.server.limitConnections(by: configuration.frontConfiguration.limits)
-        parts.persistent.settings.wake()
     }
 
     /// Applies a change of the distributed settings. The node's own files are not read again.

@@ -152,14 +152,11 @@ struct FleetComponents: Sendable {
     }
 
     /// Adds this node's rollouts and kept images to its status.
-    func complete(_ status: inout NodeStatus) async {
-        let rollouts = await service.site.progress
-        let problems =
-            await service.site.problems + [parts.persistent.profiles.problem.value].compactMap(\.self)
-            + [parts.persistent.settings.problem.value].compactMap(\.self)
+    func complete(_ status: inout NodeStatus) {
+        let rollouts = service.site.progress
         let (failedPulls, recovery) = (clients.failedPulls, service.recoveryNotice)
-        if !rollouts.isEmpty || !problems.isEmpty || failedPulls?.isEmpty == false || recovery != nil {
-            status.site = NodeStatus.Site(name: service.site.name, rollouts: rollouts, problems: problems)
+        if !rollouts.isEmpty || failedPulls?.isEmpty == false || recovery != nil {
+            status.site = NodeStatus.Site(name: service.site.name, rollouts: rollouts, problems: [])
             status.site?.failedPulls = failedPulls
             status.site?.recovery = recovery
         }

@@ -10,7 +10,6 @@ import Prefetch
 import PullThrough
 import SiteClients
 import Support
-import Upstream
 import Workloads
 
 /// Gives the fleet the components that last for the node's whole run.
@@ -26,23 +25,10 @@ struct FleetParts: FleetNode {
     var inventory: any InventorySource { persistent.sites }
     var deltas: DeltaService { persistent.deltas }
     var link: LinkBytes { persistent.bandwidth.link }
-    var settingsReport: Watched<SettingsReport?> { persistent.settings.report }
-
-    func reported(withSettings digest: UInt64) { persistent.settings.noteContact(with: digest) }
-
-    func profileOffered(_ hash: [UInt8]) { persistent.profiles.offer(hash) }
-    func hasSavedProfile(_ hash: [UInt8]) -> Bool { persistent.profiles.hasSaved(hash) }
+    var linkChannel: LinkChannel { persistent.linkChannel }
 
     func diagnose(_ query: DiagnosticQuery) async -> DiagnosticAnswer {
         await persistent.diagnostics.answer(query)
-    }
-
-    func loginRefused() { persistent.profiles.noteRefusal() }
-
-    func parentUnreachable() { persistent.profiles.noteOutage() }
-
-    func namesAnnounced(by parent: Upstream, version: String?) async {
-        await persistent.names.follow(parent, version: version)
     }
 }
 

@@ -59,7 +59,7 @@ package final class Node: Sendable {
     package static func start(
         _ configuration: NodeConfiguration, output: LogOutput, file: String? = nil,
         reading: (@Sendable () throws -> NodeConfiguration)? = nil,
-        change: KubernetesMembership.Change? = nil, settings: SettingsUpdater? = nil,
+        change: KubernetesMembership.Change? = nil, settings: SettingsStore? = nil,
         progress: @escaping @Sendable (String) -> Void = { _ in }
     ) async throws -> Node {
         output.problems.setEnrollment(configuration.siteNode)
@@ -77,7 +77,7 @@ package final class Node: Sendable {
     private static func open(
         _ configuration: NodeConfiguration, output: LogOutput, file: String?,
         reading: (@Sendable () throws -> NodeConfiguration)?, change: KubernetesMembership.Change?,
-        settings: SettingsUpdater?, progress: @escaping @Sendable (String) -> Void
+        settings: SettingsStore?, progress: @escaping @Sendable (String) -> Void
     ) async throws -> Node {
         let logger = output.logger("node")
         var configuration = configuration
@@ -110,7 +110,7 @@ package final class Node: Sendable {
             )
         }
         let records = SiteRecords(directory: folder.fleet, logger: output.logger("fleet"))
-        let settings = settings ?? SettingsUpdater(logger: logger)
+        let settings = settings ?? SettingsStore(logger: logger)
         configuration = addingSettings(of: settings, records, to: configuration, output: output)
         repair.installSiteFiles(for: &configuration)
         ContainerdCheck.watch(output.logger("containerd"))
@@ -159,7 +159,7 @@ package final class Node: Sendable {
 
     /// Blocks.
     private static func addingSettings(
-        of settings: SettingsUpdater, _ records: SiteRecords, to configuration: NodeConfiguration,
+        of settings: SettingsStore, _ records: SiteRecords, to configuration: NodeConfiguration,
         output: LogOutput
     ) -> NodeConfiguration {
         var rollouts: SettingsLayer?
@@ -234,7 +234,11 @@ package final class Node: Sendable {
             parts.warmingEnvironment, file: folder.warmings, logger: output.logger("warm"))
         parts.status.follows(warming)
         parts.status.follows(server.plainClients)
-        parts.persistent.profiles.follow(server.rejections)
+        if configuration.enrollment != nil {
+            logger.problems.watch(.site("rejected certificate")) { [rejections = server.rejections] in
+                rejections.problem.map { [$0] } ?? []
+            }
+        }
         if !configuration.https.allowsHTTP, configuration.servedTLS == nil {
             logger.warning(
                 "tls.allow_http = false has no effect until the node has a certificate; run edgenode tls init"
@@ -262,13 +266,7 @@ package final class Node: Sendable {
                 group.addTask { await parts.certificates.run() }
                 group.addTask { await parts.persistent.cluster?.rotation.run() }
                 group.addTask {
-                    await parts.persistent.profiles.run(
-                        logger: logger, link: parts.persistent.bandwidth.link,
-                        configuration: { parts.configuration },
-                        reload: { _ = try await reloader.reload() })
-                }
-                group.addTask {
-                    await parts.persistent.profiles.removals.run(
+                    await parts.persistent.removals.run(
                         logger: logger, configuration: { parts.configuration },
                         manifestCount: { parts.clients.manifestCount },
                         reload: { _ = try await reloader.reload() })
@@ -279,11 +277,8 @@ package final class Node: Sendable {
                 }
                 group.addTask { await warming.run() }
                 group.addTask {
-                    await parts.runFleet { layer in try await reloader.changeLayers { $0.rollouts = layer } }
-                }
-                group.addTask {
-                    await parts.followSettings { layers in
-                        try await reloader.changeLayers { $0.profile = layers }
+                    await parts.runFleet(link: NodeLink(parts: parts, reloader: reloader)) { layer in
+                        try await reloader.changeLayers { $0.rollouts = layer }
                     }
                 }
                 group.addTask { await HeapTuning.trimPeriodically() }

@@ -65,7 +65,7 @@ final class NodeComponents: Sendable {
     /// - Throws: `CommandFailure` with the remedy. Nothing is left open.
     static func open(
         _ configuration: NodeConfiguration, folder: DataDirectory, secrets: NodeSecrets, key: NodeKey,
-        records: SiteRecords, settings: SettingsUpdater,
+        records: SiteRecords, settings: SettingsStore,
         commandSecret: String, logins: SessionTokenIssuer, bandwidth: BandwidthLimiter,
         cluster: ClusterRuntime? = nil, output: LogOutput,
         progress: @escaping @Sendable (String) -> Void
@@ -411,21 +411,9 @@ final class NodeComponents: Sendable {
 
     /// Reports to the head office and installs rollouts until the task is cancelled.
     /// - Parameter apply: applies the settings of the active rollouts.
-    func runFleet(apply: @escaping @Sendable (SettingsLayer?) async throws -> Void) async {
-        await fleet.service.run(
-            health: { [status, metrics, store = persistent.store] in
-                FleetComponents.health(
-                    NodeStatusReport(node: await status.summary(), metrics: metrics),
-                    storeLimit: try? await store.sizeLimit())
-            }, apply: apply)
-    }
-
-    /// Follows the settings of the site's profile until the task is cancelled.
-    func followSettings(apply: @escaping @Sendable ([SettingsLayer]) async throws -> Void) async {
-        await persistent.settings.run(
-            SettingsUpdater.Host(
-                link: persistent.bandwidth.link, configuration: { self.configuration }, apply: apply,
-                reportNow: { self.fleet.service.site.reportNow() }))
+    func runFleet(link: any LinkHost, apply: @escaping @Sendable (SettingsLayer?) async throws -> Void) async
+    {
+        await fleet.service.run(link: link, apply: apply)
     }
 
     /// Records the traffic history until the task is cancelled.

@@ -117,7 +117,7 @@ final class NodeStatusSource: StatusSource {
         let others = await [store.guaranteeCheck(), hostedSpace.check(), HeadOfficeReport.check()]
         let checks = upstreams.withLock { $0 }.checks() + others.compactMap(\.self)
         if !checks.isEmpty { status.checks = checks }
-        await fleet.complete(&status)
+        fleet.complete(&status)
         return status
     }
 

@@ -21,13 +21,13 @@ struct RestartWatcher: Sendable {
     /// Nil if the node has joined a cluster already.
     let headOffice: HeadOfficeWatcher?
     let membership: MembershipWatcher
-    let settings: SettingsUpdater
+    let settings: SettingsStore
 
     /// Returns nil if the task is cancelled.
     func next(reading: @escaping @Sendable () throws -> NodeConfiguration) async -> Reason? {
         await withTaskGroup(of: Reason?.self) { group in
             group.addTask { await enrollment.next(reading: reading).map { .enrolled($0) } }
-            group.addTask { (try? await settings.needsRestart.wait { $0 }) == true ? .settingsChanged : nil }
+            group.addTask { await settings.waitForRestartRequest() ? .settingsChanged : nil }
             group.addTask { await membership.waitForChange() ? .clusterChanged(nil) : nil }
             if let kubernetes { group.addTask { await kubernetes.run(cluster).map { .clusterChanged($0) } } }
             if let headOffice {

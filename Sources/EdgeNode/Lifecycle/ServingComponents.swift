@@ -8,6 +8,7 @@ import ContentPolicy
 import DeltaTransfer
 import FleetHeadOffice
 import FleetPack
+import FleetPlan
 import FleetSite
 import FleetSiteJoin
 import GoGit
@@ -51,7 +52,8 @@ struct PersistentComponents: Sendable {
     /// Recent failures to serve clients.
     let failures = ServingFailures()
     let containerdLogins = ContainerdLogins()
-    let profiles = ProfileUpdater()
+    let linkChannel = LinkChannel()
+    let removals = RemovalWatcher()
     let preloads = PreloadRegistry()
     let pullCheck = PullCheck()
     let diagnostics = NodeDiagnostics()
@@ -65,7 +67,7 @@ struct PersistentComponents: Sendable {
     let bucket: BucketConnection?
     let bucketCache: BucketCache?
     let sites: InventoryStore
-    let settings: SettingsUpdater
+    let settings: SettingsStore
 
     var store: ChunkStore { coordinator.store }
     /// The prefix of the node's key, by which other nodes identify it.
@@ -163,8 +165,8 @@ struct ServingComponents: Sendable {
         transport = TunnelTransport(
             clients.transport, network: persistent.cluster?.network,
             timeout: configuration.upstream.firstByteTimeout, bandwidth: persistent.bandwidth
-        ) { [parents = configuration.parents, profiles = persistent.profiles] origin in
-            if parents.contains(where: { $0.base.origin == origin }) { profiles.noteVerificationFailure() }
+        ) { [parents = configuration.parents, link = persistent.linkChannel] origin in
+            if parents.contains(where: { $0.base.origin == origin }) { link.send(.verificationFailed) }
         }
         accessControls.identity?.connect(
             IdentityService.Links(
@@ -219,7 +221,7 @@ struct ServingComponents: Sendable {
         self.secrets = secrets
         var offer = try ClientSetupProvider(configuration, secrets: secrets)
         offer.fetchNames = { [names = persistent.names] in await names.fetchTable(for: configuration) }
-        offer.removals = persistent.profiles.removals
+        offer.removals = persistent.removals
         clientOffer = offer
         (self.sums, self.configuration, self.clients, self.persistent) = (
             sums, configuration, clients, persistent

@@ -67,18 +67,19 @@ package struct RunnerService: Sendable {
         }
         if changed {
             // Without an entry, no change of progress would cause a report.
-            if await reporter.entries[name] == nil { await reporter.restart() } else { reporter.wake() }
+            reporter.link.send(reporter.entries[name] == nil ? .reportRequested : .tick)
         }
         return Reply(changed: changed, due: dueRevision(of: name))
     }
 
     private func confirm() async throws -> Reply {
-        let before = reporter.accepted.value
-        await reporter.restart()
-        let after = try await reporter.accepted.wait(within: .seconds(25), clock: reporter.clock.monotonic) {
-            $0 != before
+        let link = reporter.link
+        let before = link.status.value.acceptedReports
+        link.send(.reportRequested)
+        let after = try await link.status.wait(within: .seconds(25), clock: reporter.clock.monotonic) {
+            $0.acceptedReports != before
         }
-        guard after != before else { return Reply(changed: false) }
+        guard after.acceptedReports != before else { return Reply(changed: false) }
         let own = "\(reporter.key.id)"
         return Reply(changed: false, position: reporter.environment.value.siteKeys?.count { $0 < own } ?? 0)
     }

@@ -14,7 +14,6 @@ package final class SiteService: Sendable {
     package let library: RolloutLibrary
     private let node: NodeID
     private let records: SiteRecords
-    private let table: Watched<FleetTable>
     private let agent: SiteAgent
     private let reporter: Reporter
     private let logger: Logger
@@ -26,7 +25,6 @@ package final class SiteService: Sendable {
         logger: Logger
     ) {
         self.records = records
-        self.table = table
         self.logger = logger
         node = initial.node.key.id
         environment = Watched(initial)
@@ -52,22 +50,28 @@ package final class SiteService: Sendable {
     package func configure(_ next: FleetEnvironment) {
         environment.update { $0 = next }
         agent.wake()
-        reportNow()
+        reporter.link.send(.configurationChanged)
     }
 
     /// Reports to every uplink without waiting for a change.
-    package func reportNow() { Task { await reporter.restart() } }
+    package func reportNow() { reporter.link.send(.reportRequested) }
 
     package var neighborhood: Neighborhood { reporter.neighborhood }
     package var diagnostics: SiteDiagnostics { reporter.diagnostics }
 
     /// Runs until the task is cancelled.
     package func run(
-        health: @escaping @Sendable () async -> NodeReport.Health,
+        link host: any LinkHost,
         apply: @escaping @Sendable (SettingsLayer?) async throws -> Void
     ) async {
+        var driver = LinkDriver(reporter, host: host)
         async let installing: Void = agent.run()
-        async let reporting: Void = reporter.run(health: health)
+        async let applying: Void = applySettingsOfRollouts(apply)
+        await driver.run()
+        _ = await (installing, applying)
+    }
+
+    private func applySettingsOfRollouts(_ apply: @Sendable (SettingsLayer?) async throws -> Void) async {
         await PeriodicTask.run(clock: clock) {
             let settings = records.settings
             do {
@@ -83,7 +87,6 @@ package final class SiteService: Sendable {
                 return .seconds(60)
             }
         }
-        _ = await (installing, reporting)
     }
 
     /// Rolls back only this node.
@@ -106,7 +109,7 @@ package final class SiteService: Sendable {
     var awaitsReleasedTags: Bool {
         if records.initialRollouts.value?.isEmpty == true { return false }
         // This is read first, because a report stores its lists before it counts as attempted.
-        let attempted = Set(reporter.contacts.value.keys)
+        let attempted = Set(reporter.link.status.value.contacts.keys)
         let (initial, lists, current) = (
             records.initialRollouts.value, library.lists.value, environment.value
         )
@@ -131,20 +134,16 @@ package final class SiteService: Sendable {
 
     /// This node's own progress with each rollout that targets it, or of which it keeps a revision.
     package var progress: [String: RolloutProgress] {
-        get async {
-            await reporter.entries.mapValues(\.progress).filter {
-                $1.state != .untargeted || $1.activeRevision != nil
-            }
-        }
+        reporter.entries.mapValues(\.progress).filter { $1.state != .untargeted || $1.activeRevision != nil }
     }
 
     private func watchRollouts() {
         // `site.problems` does not repeat failed rollouts.
         logger.problems.watch(.node("rollouts")) { [weak self] in
-            await self?.progress.compactMap { name, progress in progress.failure(of: name) } ?? []
+            self?.progress.compactMap { name, progress in progress.failure(of: name) } ?? []
         }
         logger.problems.watch(.site("rollouts")) { [weak self] in
-            await self?.progress.flatMap { name, progress in progress.otherProblems(of: name) } ?? []
+            self?.progress.flatMap { name, progress in progress.otherProblems(of: name) } ?? []
         }
         logger.problems.watch(.site("time zone")) { [weak self] in
             guard let zone = self?.environment.value.timeZone, FleetClock.rules(of: zone) == nil else {
@@ -154,24 +153,12 @@ package final class SiteService: Sendable {
         }
     }
 
-    /// The problems of this node as a site, apart from failed rollouts.
-    package var problems: [String] {
-        get async {
-            let problems = parentContacts.compactMap { parent, contact in
-                contact.refusal.map { "the parent \(parent.name) refuses this node's reports: \($0)" }
-            }
-            let unrelayed = table.value.rows.isEmpty ? [:] : await reporter.rejectionReasons
-            return problems + unrelayed.map { "rollout \($0) is not passed on to this node's sites: \($1)" }
-        }
-    }
-
-    private var parentContacts: [(Upstream, Reporter.Contact)] {
-        reporter.contacts.value.compactMap { if case .parent(let parent) = $0 { (parent, $1) } else { nil } }
-    }
-
     /// The outcome of the last report to each parent: why it was unreachable, or nil if it responded.
     package var parentOutages: [String: String?] {
-        Dictionary(parentContacts.map { ($0.name, $1.outage) }) { $1 }
+        let outages = reporter.link.status.value.contacts.compactMap { uplink, contact in
+            uplink.upstream.map { ($0.name, contact.outage) }
+        }
+        return Dictionary(outages) { $1 }
     }
 
     // MARK: bundles

@@ -6,6 +6,7 @@ import Gossip
 import NIOCore
 import NodeConfig
 import NodeEnvironment
+import Problems
 import Support
 import Upstream
 
@@ -80,7 +81,7 @@ extension NodeConfiguration {
     }
 
     /// Non-nil if the node has left all networks that its certificate from the head office covers. Blocks.
-    var uncertifiedAddressProblem: String? {
+    package var uncertifiedAddressProblem: Problem? {
         guard tls == nil, let enrollment, enrollment.certificate != nil,
             !node.listen.allSatisfy(\.isLoopback)
         else { return nil }
@@ -92,9 +93,7 @@ extension NodeConfiguration {
         guard let address = own.first, !certified.isEmpty, !own.contains(where: certified.contains) else {
             return nil
         }
-        return
-            "the node has moved to another network, and clients reject its certificate at \(address); at the "
-            + "head office, run: edgenode site set \(enrollment.profile.site.name) --certificate-name \(address)"
+        return Problem(.addressUncertified, subject: address)
     }
 
     /// The addresses at which clients may reach this node, IPv4 first, with the prefix lengths of their interfaces.

@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPlan
 import FleetSite
 import Gossip
 import HTTPFront

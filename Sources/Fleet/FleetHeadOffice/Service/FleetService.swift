@@ -79,11 +79,11 @@ package final class FleetService: Sendable {
     /// Runs until the task is cancelled.
     /// - Parameter apply: applies the settings of the active rollouts.
     package func run(
-        health: @escaping @Sendable () async -> NodeReport.Health,
+        link: any LinkHost,
         apply: @escaping @Sendable (SettingsLayer?) async throws -> Void
     ) async {
         await withDiscardingTaskGroup { group in
-            group.addTask { await self.site.run(health: health, apply: apply) }
+            group.addTask { await self.site.run(link: link, apply: apply) }
             group.addTask { await self.publisher.restoreHolds() }
             group.addTask { await self.everySecond { await self.publisher.promoteCanaries { self.status } } }
             group.addTask {

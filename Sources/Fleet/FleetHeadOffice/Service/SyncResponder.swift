@@ -2,6 +2,7 @@ import Access
 import DeltaTransfer
 import FleetModel
 import FleetPack
+import FleetPlan
 import FleetSite
 import Gossip
 import HTTPFront

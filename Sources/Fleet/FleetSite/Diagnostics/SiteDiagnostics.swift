@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPlan
 import Gossip
 import HTTPFront
 import Logging

@@ -3,6 +3,7 @@ import Bandwidth
 import DeltaTransfer
 import FleetModel
 import FleetPack
+import FleetPlan
 import Gossip
 import NodeConfig
 import OCI
@@ -49,21 +50,8 @@ package protocol FleetNode: Sendable {
     var pins: ManagedPins { get }
     var link: LinkBytes { get }
     var clients: ClientMonitor { get }
-    /// What the node has done with the settings of its profile.
-    var settingsReport: Watched<SettingsReport?> { get }
+    var linkChannel: LinkChannel { get }
 
-    /// Receives the hash of this node's current profile from each reply that has one.
-    func profileOffered(_ hash: [UInt8])
-    /// Whether the profile with this hash is saved, and differs from the active one at most in its receipt.
-    func hasSavedProfile(_ hash: [UInt8]) -> Bool
-    /// Called when the head office has accepted a report that was sent under the settings with this digest.
-    func reported(withSettings digest: UInt64)
-    /// Called when a parent does not know this node's login.
-    func loginRefused()
-    /// Called when a report has not reached a parent.
-    func parentUnreachable()
-    /// Fetches a parent's names if their version is new. Without a version, the names are polled.
-    func namesAnnounced(by parent: Upstream, version: String?) async
     /// Performs a verified request of the head office. The answer contains no secrets.
     func diagnose(_ query: DiagnosticQuery) async -> DiagnosticAnswer
 }
@@ -87,10 +75,9 @@ package struct FleetEnvironment: Sendable {
     let parents: [Upstream]
     /// Whether members that set `cluster.parent` are this node's parents.
     let usesClusterParents: Bool
-    /// The hash of the profile that this configuration includes, if the node is enrolled.
-    package let profileHash: [UInt8]?
-    /// Its hash at a head office node of release 0.4.0.
-    let baseProfileHash: [UInt8]?
+    /// The profile that this configuration includes, if the node is enrolled.
+    let profile: ProfileView?
+    let settingsView: SettingsView
     /// The digest of the profile's settings, if they are known.
     let offeredSettings: UInt64?
     /// The digest of the head office's settings that this configuration includes.
@@ -124,13 +111,18 @@ package struct FleetEnvironment: Sendable {
         packLink = configuration.mode.parents.first?.upstream.map(link)
         usesClusterParents = node.cluster != nil && configuration.mode.parents.contains(.cluster)
         isClusterParent = node.cluster != nil && configuration.cluster.isParent
-        let profile = configuration.siteProfile
-        profileHash = profile?.hash
-        baseProfileHash = profile?.baseHash
+        profile = configuration.enrollment.map { enrollment in
+            var view = ProfileView(hash: enrollment.profile.hash, baseHash: enrollment.profile.baseHash)
+            view.isRemoved = enrollment.profile.hasRemoved(enrollment.key)
+            view.lacksRemovedNodes = enrollment.profile.removedNodes == nil
+            return view
+        }
+        settingsView = SettingsView(configuration)
         offeredSettings = configuration.offeredSettings.map(SettingsLayer.digest(of:))
         appliedSettings = SettingsLayer.digest(of: configuration.distributed.layers.profile)
-        timeZone = profile?.site.timeZone
-        siteKeys = configuration.mode.isEnrolled ? Set(profile?.site.nodes.map(\.key) ?? []) : nil
+        let record = configuration.siteProfile?.site
+        timeZone = record?.timeZone
+        siteKeys = configuration.mode.isEnrolled ? Set(record?.nodes.map(\.key) ?? []) : nil
         usesSiteLogin = configuration.mode.parents.contains {
             if case .enrollment = $0 { true } else { false }
         }
@@ -149,6 +141,7 @@ package struct FleetEnvironment: Sendable {
     }
 
     package var clock: FleetClock { node.clock }
+    package var profileHash: [UInt8]? { profile?.hash }
     package var inventory: SiteDirectory { node.inventory.directory }
     package var members: [MemberView] { node.cluster?.gossip.members ?? [] }
     package var reportPolicy: ReportPolicy { ReportPolicy(inventory: inventory, siteKeys: siteKeys) }

@@ -11,6 +11,8 @@ import class FoundationEssentials.FileManager
 package final class RolloutLibrary: Sendable {
     package struct Refusal: Error, CustomStringConvertible {
         package let description: String
+        /// The list's signer, if the reason is that this node does not trust it.
+        var untrustedSigner: NodeID?
     }
 
     package static let suffix = ".rollout"

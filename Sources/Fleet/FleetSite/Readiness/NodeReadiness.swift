@@ -44,7 +44,7 @@ struct NodeReadiness {
                 .failed,
                 "an operator has rolled these images back on \(environment.name); see edgenode status on that node"
             )
-        case .unknown: return await unknown(active: installed?.active.revision)
+        case .unknown: return unknown(active: installed?.active.revision)
         }
     }
 
@@ -97,12 +97,13 @@ struct NodeReadiness {
         }
     }
 
-    private func unknown(active: Int?) async -> Readiness {
-        if let reason = await reporter.rejectionReasons[name] {
+    private func unknown(active: Int?) -> Readiness {
+        let link = reporter.link.status.value
+        if let reason = link.rejections[name]?.reason {
             return Readiness(
                 .failed, cause("\(environment.name) has refused the newest revision of \(name)", reason))
         }
-        let contacts = reporter.contacts.value.values
+        let contacts = link.contacts.values
         let isOffline = !contacts.isEmpty && contacts.allSatisfy { $0.outage != nil }
         return Readiness(
             .unknown,

@@ -249,9 +249,11 @@ actor SiteAgent {
     /// apply or have failed.
     private nonisolated func waitForSettings() async throws {
         let clock = environment.value.clock.monotonic
-        _ = try await environment.value.node.settingsReport.wait(within: .seconds(300), clock: clock) {
-            report in
-            guard let report, let offered = environment.value.offeredSettings else { return true }
+        let link = environment.value.node.linkChannel
+        _ = try await link.status.wait(within: .seconds(300), clock: clock) { status in
+            guard let report = status.settings, let offered = environment.value.offeredSettings else {
+                return true
+            }
             return report.digest == offered && report.state != .onTrial
         }
         _ = try await records.appliedSettings.wait(within: .seconds(10), clock: clock) {

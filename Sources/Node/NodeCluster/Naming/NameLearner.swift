@@ -27,11 +27,16 @@ package final class NameLearner: NameChecker {
         }
     }
 
-    /// The intervals between polls of a parent that announces no changes: while no names are known, while clients are active, and
-    /// otherwise.
-    private static let intervals = (
-        cold: Duration.seconds(2), busy: Duration.seconds(10), idle: Duration.seconds(60)
-    )
+    /// What the node has of one parent's name table.
+    package struct ParentStatus: Sendable {
+        package let parent: Upstream
+        package let isComplete: Bool
+        /// Whether the last request for the whole table succeeded.
+        package let isCurrent: Bool
+        /// Nil if there has been no request under the active configuration.
+        package let lastFetch: ContinuousClock.Instant?
+    }
+
     /// How long after startup cache misses wait for the node to find its peers.
     private static let seedContactTimeout = Duration.milliseconds(1500)
 
@@ -41,7 +46,8 @@ package final class NameLearner: NameChecker {
         /// The names that the node uses, and the names on disk.
         var applied: LearnedNames
         var stored: LearnedNames
-        var pollers: [ParentNamePoller] = []
+        var parents: [ParentNames] = []
+        var haveMembersChanged = false
         /// The encoded names last read from each member's record.
         var announced: [NodeID: [UInt8]] = [:]
         var server: Server?
@@ -102,14 +108,18 @@ package final class NameLearner: NameChecker {
     /// Switches to the parents of this configuration, and announces its names to the cluster.
     package func follow(_ configuration: NodeConfiguration, over transport: any UpstreamTransport) {
         let client = ParentNameClient(transport)
+        let headOffice = configuration.mode.parents.compactMap { parent -> Upstream? in
+            if case .enrollment(let upstream, _) = parent { upstream } else { nil }
+        }
         state.withLock { state in
-            let (pollers, known) = (state.pollers, state.known)
-            for poller in pollers { poller.use(client) }
-            state.pollers = configuration.parents.map { parent in
-                pollers.first { $0.parent == parent }
-                    ?? ParentNamePoller(
-                        parent, client: client, table: known.parents[parent.base.description],
-                        localHop: localHop, logger: logger)
+            let previous = state.parents
+            let tables = state.known.parents
+            for names in previous { names.use(client) }
+            state.parents = configuration.parents.map { parent in
+                previous.first { $0.parent == parent }
+                    ?? ParentNames(
+                        parent, client: client, table: tables[parent.base.description],
+                        isHeadOffice: headOffice.contains(parent), localHop: localHop, logger: logger)
             }
         }
         for warning in configuration.unknownNameWarnings { logger.warning("\(warning)") }
@@ -126,31 +136,32 @@ package final class NameLearner: NameChecker {
     /// - Parameter server: nil when the node is stopping.
     package func serve(_ server: Server?) { state.withLock { $0.server = server } }
 
-    /// Fetches a parent's names if their version is new. Without a version, the parent is polled.
-    package func follow(_ parent: Upstream, version: String?) async {
-        await state.withLock { $0.pollers }.first { $0.parent == parent }?.follow(version: version)
+    /// Applies the names that the node has learned, until the task is cancelled.
+    package func run() async { await PeriodicTask.run(every: .seconds(1)) { await update() } }
+
+    // MARK: the link
+
+    package var parents: [ParentStatus] { state.withLock { $0.parents }.map(\.status) }
+
+    /// Returns whether a client has sent a request since the last call.
+    package func takeActivity() -> Bool { isActive.exchange(false, ordering: .relaxed) }
+
+    /// Returns whether the names of a member have changed since the last call.
+    package func takeMemberChange() -> Bool {
+        state.withLock { exchange(&$0.haveMembersChanged, with: false) }
     }
 
-    /// Polls until the task is cancelled.
-    package func run() async {
-        var members = state.withLock { $0.known.members }
-        await PeriodicTask.run(every: .seconds(1)) {
-            await update()
-            let (pollers, known) = state.withLock { ($0.pollers, $0.known) }
-            let isBusy = isActive.exchange(false, ordering: .relaxed)
-            let isCold = !pollers.contains { $0.table?.isComplete == true }
-            var interval = isCold ? Self.intervals.cold : isBusy ? Self.intervals.busy : Self.intervals.idle
-            // The member whose names have changed may be a parent.
-            if known.members != members { (members, interval) = (known.members, .zero) }
-            for poller in pollers { poller.poll(every: interval) }
-        }
+    /// - Parameter isAnnounced: whether the table has changed, so that a request in flight may be too old.
+    package func fetchTable(of parent: Upstream, isAnnounced: Bool) async {
+        let names = state.withLock { $0.parents }.first { $0.parent == parent }
+        await names?.fetchTable(isAnnounced: isAnnounced)
     }
 
     // MARK: NameChecker
 
-    package var mayWait: Bool { isContactingSeeds || state.withLock { !$0.pollers.isEmpty } }
+    package var mayWait: Bool { isContactingSeeds || state.withLock { !$0.parents.isEmpty } }
 
-    package var failure: String { state.withLock { $0.pollers }.map(\.failure).joined(separator: "; ") }
+    package var failure: String { state.withLock { $0.parents }.map(\.failure).joined(separator: "; ") }
 
     package func noteActivity() {
         if !isActive.load(ordering: .relaxed) { isActive.store(true, ordering: .relaxed) }
@@ -158,9 +169,9 @@ package final class NameLearner: NameChecker {
 
     package func check(_ check: NameCheck, against table: NameTable) async -> ContentEndpoints? {
         await PeriodicTask.run { isContactingSeeds ? .milliseconds(50) : nil }
-        let pollers = state.withLock { $0.pollers }
+        let parents = state.withLock { $0.parents }
         await withDiscardingTaskGroup { group in
-            for poller in pollers { group.addTask { await poller.check(check) } }
+            for names in parents { group.addTask { await names.check(check) } }
         }
         await update()
         return state.withLock { $0.server }?.successor(table)
@@ -173,7 +184,7 @@ package final class NameLearner: NameChecker {
 
     // MARK: applying and storing
 
-    /// Collects the names that the pollers and gossip have learned, and returns once they are applied.
+    /// Collects the names that the parents and gossip have learned, and returns once they are applied.
     private func update() async {
         // An update that is already running may have started before the latest change.
         for _ in 0..<2 {
@@ -187,10 +198,11 @@ package final class NameLearner: NameChecker {
         let members = cluster?.gossip.members ?? []
         let refused = Set(cluster?.gossip.refused.map(\.node) ?? [])
         return state.withLock { state in
-            for poller in state.pollers {
-                if let table = poller.table { state.known.parents[poller.parent.base.description] = table }
+            for names in state.parents {
+                if let table = names.table { state.known.parents[names.parent.base.description] = table }
             }
-            state.known.forgetParents(otherThan: state.pollers.map(\.parent.base.description))
+            state.known.forgetParents(otherThan: state.parents.map(\.parent.base.description))
+            let previous = state.known.members
             // A member that is unreachable or has left keeps its names; a revoked one loses them.
             for node in refused {
                 state.announced[node] = nil
@@ -202,6 +214,7 @@ package final class NameLearner: NameChecker {
                 }
                 state.known.members[member.node.description] = try? HashedNames(parsing: member.names)
             }
+            if state.known.members != previous { state.haveMembersChanged = true }
             return state.known != state.applied
         }
     }

@@ -4,7 +4,7 @@ import NodeConfig
 import Support
 import Testing
 
-@testable import FleetSiteJoin
+@testable import FleetPlan
 
 @Suite struct SettingsPlanTests {
     private static let old = [SettingsLayer(origin: "site", values: ["log.level": "\"debug\""])]
@@ -12,7 +12,7 @@ import Testing
         SettingsLayer(origin: "site", values: ["upstream.proxy": "\"http://proxy.test\""])
     ]
     private static let fixtures = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-        .appendingPathComponent("../Data/releases/distributed-settings").standardized
+        .appendingPathComponent("../../Data/releases/distributed-settings").standardized
 
     private let start = ContinuousClock.now
 

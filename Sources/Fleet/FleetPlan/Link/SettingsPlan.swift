@@ -1,10 +1,11 @@
 import FleetModel
 import NodeConfig
+import Problems
 import Support
 
 /// Decides when a node tries the settings of its profile, keeps them or goes back
 /// (docs/sites.md).
-struct SettingsPlan: Sendable {
+package struct SettingsPlan: Sendable {
     enum Step: Equatable {
         /// Nil waits for the next event.
         case wait(Duration?)
@@ -27,7 +28,9 @@ struct SettingsPlan: Sendable {
     private static let longestTimeout = Duration.seconds(120)
     private static let longestBackoff = Duration.seconds(6 * 3600)
 
-    var saved: SavedSettings
+    package internal(set) var saved: SavedSettings
+    /// Why distributed settings are not in effect, as of the last call of `publish`.
+    var problem: Problem?
     private(set) var trial: Trial?
     /// Replaces the confirmed settings until the process ends, if the node does not start with them.
     private var fallback: [SettingsLayer]?
@@ -35,7 +38,7 @@ struct SettingsPlan: Sendable {
     /// The first report since `failedAt`.
     private var firstContact: ContinuousClock.Instant?
 
-    init(_ saved: SavedSettings, at now: ContinuousClock.Instant) {
+    package init(_ saved: SavedSettings, at now: ContinuousClock.Instant) {
         self.saved = saved
         failedAt = now
     }
@@ -43,7 +46,7 @@ struct SettingsPlan: Sendable {
     /// The settings to which the node goes back.
     var base: [SettingsLayer] { fallback ?? saved.confirmed }
     /// The settings that should be in effect.
-    var layers: [SettingsLayer] { trial?.layers ?? base }
+    package var layers: [SettingsLayer] { trial?.layers ?? base }
 
     private static func firstTimeout(interval: Duration) -> Duration {
         min(max(interval * 4, .seconds(5)), longestTimeout)
@@ -74,7 +77,7 @@ struct SettingsPlan: Sendable {
         return left > .zero ? .wait(left) : .begin
     }
 
-    mutating func begin(_ layers: [SettingsLayer], at now: ContinuousClock.Instant) {
+    package mutating func begin(_ layers: [SettingsLayer], at now: ContinuousClock.Instant) {
         let digest = SettingsLayer.digest(of: layers)
         let count = saved.failure.flatMap { $0.digest == digest ? min($0.count, 1000) : nil } ?? 0
         saved.failure = SavedSettings.Failure(
@@ -111,7 +114,9 @@ struct SettingsPlan: Sendable {
     /// Gives up the settings on trial, else all confirmed ones but the proxy, else the proxy too.
     /// - Parameter isInvalid: whether the cause is in the configuration, as opposed to the machine.
     /// - Returns: whether another start may succeed.
-    mutating func failStart(_ reason: String, isInvalid: Bool, at now: ContinuousClock.Instant) -> Bool {
+    package mutating func failStart(_ reason: String, isInvalid: Bool, at now: ContinuousClock.Instant)
+        -> Bool
+    {
         if trial == nil {
             guard isInvalid, !base.isEmpty else { return false }
             if fallback == nil { begin(saved.confirmed, at: now) }

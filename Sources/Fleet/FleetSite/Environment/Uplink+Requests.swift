@@ -1,22 +1,31 @@
 import FleetModel
+import FleetPlan
 import Gossip
 import PeerExchange
 import Support
 import Upstream
 
-/// A node to which this one reports, and from which it gets rollouts.
-package enum Uplink: Hashable, Sendable {
-    case parent(Upstream)
-    case member(NodeID)
-
+/// Finds a node's uplinks, and sends requests to them.
+extension Uplink {
     /// A response other than 200.
     package struct Refusal: Error, CustomStringConvertible {
         package enum Kind: Sendable {
-            /// A node of an earlier release takes the path for a module's.
+            /// A node of an earlier release takes the path for a module's, or an ingress has no backend.
             case unsupported
             case unauthorized, forbidden, invalid
             /// The node or a proxy has failed.
             case unavailable
+
+            init(status: Int) {
+                self =
+                    switch status {
+                    case 400, 404, 410: .unsupported
+                    case 401: .unauthorized
+                    case 403: .forbidden
+                    case ..<500: .invalid
+                    default: .unavailable
+                    }
+            }
         }
 
         package let kind: Kind
@@ -25,14 +34,7 @@ package enum Uplink: Hashable, Sendable {
         init(status: Int, body: [UInt8]) {
             let line = String(decoding: body.prefix(400), as: UTF8.self).split(separator: "\n").first ?? ""
             description = "\(status): \(line)"
-            kind =
-                switch status {
-                case 400, 404, 410: .unsupported
-                case 401: .unauthorized
-                case 403: .forbidden
-                case ..<500: .invalid
-                default: .unavailable
-                }
+            kind = Kind(status: status)
         }
     }
 
@@ -51,9 +53,6 @@ package enum Uplink: Hashable, Sendable {
         }
         return environment.parents.map(Uplink.parent) + ordered.prefix(memberLimit).map { .member($0.node) }
     }
-
-    /// Nil for a member.
-    var parentURL: String? { if case .parent(let parent) = self { parent.base.description } else { nil } }
 
     static func url(of parent: Upstream, path: String, query: String) -> UpstreamURL {
         let location = parent.base.appending(path)

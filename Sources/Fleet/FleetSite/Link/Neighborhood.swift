@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPlan
 import Gossip
 import Support
 
@@ -14,12 +15,9 @@ package final class Neighborhood: Sendable {
         var named: Int?
     }
 
-    /// A neighbor's poll of a parent.
-    struct Speaker: Sendable {
-        let state: UInt64
-        /// When the neighbor last named this node.
-        let named: ContinuousClock.Instant?
-        fileprivate let heard: ContinuousClock.Instant
+    private struct Speaker {
+        let poll: NeighborPoll
+        let heard: ContinuousClock.Instant
     }
 
     private struct Listener {
@@ -29,8 +27,6 @@ package final class Neighborhood: Sendable {
     }
 
     private struct State {
-        /// This node's sessions, by the parent's URL.
-        var sessions: [String: (state: UInt64, isPolled: Bool)] = [:]
         var speakers: [String: Speaker] = [:]
         var listeners: [UInt32: Listener] = [:]
     }
@@ -50,21 +46,21 @@ package final class Neighborhood: Sendable {
 
     private var now: ContinuousClock.Instant { environment.value.clock.now }
 
-    /// Records this node's session with a parent, or nil if it has none that a neighbor could share.
-    func set(_ session: PollSession?, isPolled: Bool, at parent: String) {
-        state.update { $0.sessions[parent] = session.map { ($0.state, isPolled) } }
+    /// This node's sessions, by the parent's URL.
+    private var sessions: [String: LinkStatus.Session] {
+        environment.value.node.linkChannel.status.value.sessions
     }
 
-    /// Returns the neighbor that polls a parent, if there is one.
-    func speaker(for parent: String) -> Speaker? {
-        state.value.speakers[parent].flatMap { now - $0.heard < Self.validity ? $0 : nil }
+    /// The polls of the neighbors, by the parent's URL.
+    var polls: [String: NeighborPoll] {
+        state.value.speakers.filter { now - $0.value.heard < Self.validity }.mapValues(\.poll)
     }
 
     /// Returns the processes to name in a request to a parent.
     func nameListeners(to parent: String) -> [UInt32] {
         let now = now
+        guard let session = sessions[parent], session.isPolled else { return [] }
         return state.update { state in
-            guard let session = state.sessions[parent], session.isPolled else { return [] }
             let processes = state.listeners.filter {
                 now - $1.asked < Self.validity && $1.states.contains(session.state)
             }.keys.sorted()
@@ -82,6 +78,7 @@ package final class Neighborhood: Sendable {
         // A neighbor with a shorter interval would be shown offline between this node's polls.
         let isServed = interval + .milliseconds(1) > environment.value.settings.interval
         let states = values("state").prefix(16).compactMap { UInt64($0) }
+        let sessions = sessions
         let polls: [String: Poll] = state.update { state in
             state.listeners = state.listeners.filter { now - $1.asked < Self.validity * 4 }
             guard isServed,
@@ -92,7 +89,7 @@ package final class Neighborhood: Sendable {
             listener.states = states
             state.listeners[process] = listener
             var polls: [String: Poll] = [:]
-            for (parent, session) in state.sessions where session.isPolled {
+            for (parent, session) in sessions where session.isPolled {
                 let age = listener.named[parent].map { Int((now - $0) / .milliseconds(1)) }
                 polls[parent] = Poll(state: session.state, named: age)
             }
@@ -106,7 +103,7 @@ package final class Neighborhood: Sendable {
     func run(changed: @Sendable () -> Void) async {
         await PeriodicTask.run(clock: environment.value.clock.monotonic) {
             let current = environment.value
-            let states = state.value.sessions.values.map(\.state)
+            let states = sessions.values.map(\.state)
             var speakers: [String: Speaker] = [:]
             for node in states.isEmpty ? [] : candidates(in: current) where speakers.isEmpty {
                 speakers = (try? await ask(node, states: states, current)) ?? [:]
@@ -134,9 +131,8 @@ package final class Neighborhood: Sendable {
         let bytes = try await Uplink.member(node).get(query, limit: 16 << 10, current)
         let now = now
         return try JSONCoding.decode([String: Poll].self, from: bytes).mapValues { poll in
-            Speaker(
-                state: poll.state, named: poll.named.map { now - .milliseconds(UInt32(clamping: $0)) },
-                heard: now)
+            let named = poll.named.map { now - .milliseconds(UInt32(clamping: $0)) }
+            return Speaker(poll: NeighborPoll(state: poll.state, named: named), heard: now)
         }
     }
 }

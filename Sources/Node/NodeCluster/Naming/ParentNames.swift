@@ -6,8 +6,9 @@ import Support
 import Synchronization
 import Upstream
 
-/// Fetches the name table of one parent and caches the latest one.
-final class ParentNamePoller: Sendable {
+/// Fetches the name table of one parent and caches the latest one. `LinkPlan` decides when, apart from the checks that
+/// cache misses make.
+final class ParentNames: Sendable {
     /// How long a cache miss waits for the parent. After a slower response, misses stop waiting until the
     /// parent is fast again.
     private static let shortWait = Duration.seconds(2)
@@ -30,8 +31,8 @@ final class ParentNamePoller: Sendable {
         var isSlow = false
         /// Whether the parent serves no name table and must be probed name by name.
         var hasNoTable = false
-        /// The version of the table that the parent has announced. Nil if it announces no changes.
-        var version: String?
+        /// Whether the parent is known to serve a table, so that a 404 comes from a proxy or an ingress.
+        var servesTable: Bool
         /// Whether the last request for the whole table succeeded.
         var isCurrent = false
     }
@@ -42,13 +43,25 @@ final class ParentNamePoller: Sendable {
     private let state: Mutex<State>
     private let inFlight = SingleFlight<Query, Bool>()
 
-    /// - Parameter table: the stored table.
+    /// - Parameters:
+    ///   - table: the stored table.
+    ///   - isHeadOffice: whether this node is enrolled at the parent.
     init(
-        _ parent: Upstream, client: ParentNameClient, table: NameTable?, localHop: RequestChain.Hop,
-        logger: Logger
+        _ parent: Upstream, client: ParentNameClient, table: NameTable?, isHeadOffice: Bool,
+        localHop: RequestChain.Hop, logger: Logger
     ) {
-        (self.parent, self.localHop, self.logger) = (parent, localHop, logger)
-        state = Mutex(State(client: client, table: table))
+        self.parent = parent
+        self.localHop = localHop
+        self.logger = logger
+        state = Mutex(State(client: client, table: table, servesTable: isHeadOffice))
+    }
+
+    var status: NameLearner.ParentStatus {
+        state.withLock { state in
+            NameLearner.ParentStatus(
+                parent: parent, isComplete: state.table?.isComplete == true, isCurrent: state.isCurrent,
+                lastFetch: state.lastPoll)
+        }
     }
 
     var table: NameTable? { state.withLock { $0.table } }
@@ -64,28 +77,23 @@ final class ParentNamePoller: Sendable {
 
     /// Switches to the connections and credentials of a new configuration.
     func use(_ client: ParentNameClient) {
-        state.withLock { ($0.client, $0.lastPoll, $0.isCurrent) = (client, nil, false) }
+        state.withLock { state in
+            state.client = client
+            state.lastPoll = nil
+            state.isCurrent = false
+        }
     }
 
-    /// Fetches the table if the announced version is new.
-    func follow(version: String?) async {
-        guard state.withLock({ exchange(&$0.version, with: version) }) != version, version != nil else {
-            return
-        }
-        // A request in flight may be older than the change.
-        _ = await ask(Query(segments: [], isPartial: false), via: RequestChain().via(localHop))
-    }
-
-    /// Starts a poll if the last one is older than `interval`, and does not wait for it. A parent that announces its
-    /// changes is polled only until it has sent a whole table.
-    func poll(every interval: Duration) {
-        let isDue = state.withLock { state in
-            if state.version != nil, state.isCurrent, state.table?.isComplete == true { return false }
-            return state.lastPoll.map { .now - $0 >= interval } ?? true
-        }
-        guard isDue else { return }
+    /// Fetches the whole table.
+    /// - Parameter isAnnounced: whether the table has changed, so that a request in flight may be too old.
+    func fetchTable(isAnnounced: Bool) async {
         let question = Query(segments: [], isPartial: false)
-        inFlight.start(question) { await self.ask(question, via: RequestChain().via(self.localHop)) }
+        let via = RequestChain().via(localHop)
+        if isAnnounced {
+            _ = await ask(question, via: via)
+        } else {
+            _ = try? await inFlight.run(question) { await self.ask(question, via: via) }
+        }
     }
 
     /// Queries the parent and waits a bounded time for its response.
@@ -139,6 +147,9 @@ final class ParentNamePoller: Sendable {
         let table = try await client.table(
             of: parent, segments: question.segments, via: via, mayBeAnonymous: known == nil)
         guard let table else {
+            guard !state.withLock({ $0.servesTable }) else {
+                throw UpstreamFailure.unable(upstream: parent.name, reason: "its name table was not found")
+            }
             try await probe(question.segments + (known?.registries.flatMap(\.shortNames) ?? []), client)
             state.withLock { $0.hasNoTable = true }
             if !hasNoTable {
@@ -150,6 +161,7 @@ final class ParentNamePoller: Sendable {
         }
         state.withLock { state in
             state.hasNoTable = false
+            state.servesTable = true
             // Responses may arrive out of order, and a parent that lost its stored names knows less than this
             // node.
             if let last = state.lastStart, last > start, state.table != nil { return }

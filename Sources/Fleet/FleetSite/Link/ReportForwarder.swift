@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPlan
 import Gossip
 import Logging
 import Support
@@ -16,9 +17,8 @@ struct ReportForwarder {
         var forwarded: [NodeID: UInt64] = [:]
         var revision: Int?
         await PeriodicTask.run(clock: environment.value.clock.monotonic) {
-            let (current, pause) = (
-                table.value.revision, min(environment.value.settings.interval, .seconds(1))
-            )
+            let current = table.value.revision
+            let pause = min(environment.value.settings.interval, .seconds(1))
             guard current != revision, isAccepted() else { return pause }
             do { try await forward(&forwarded) } catch {
                 logger.debug("failed to forward reports: \(error)")
