@@ -3,6 +3,7 @@
 import io
 import random
 import signal
+import socket
 import time
 import urllib.request
 import zipfile
@@ -101,6 +102,23 @@ class Duplicates(ZoneScenario):
 
 
 class Handover(ZoneScenario):
+    def pull(self, node, item):
+        # A served file stays open for up to half a second, in which these tiny stores would otherwise be filled again.
+        time.sleep(0.25)
+        return super().pull(node, item)
+
+    def test_a_layer_that_is_being_read_does_not_prevent_the_handover_of_others(self):
+        first, _ = self.zone(16, 64)
+        oldest = image("oldest", 10 * MIB)
+        self.registry.add("public/oldest", "v1", oldest)
+        images = [image(seed) for seed in range(8)]
+        with socket.create_connection(("127.0.0.1", first.port)) as stalled:
+            stalled.sendall(f"GET /v2/r.test/public/oldest/blobs/{oldest.layer_digest} HTTP/1.1\r\nHost: node\r\n\r\n".encode())
+            wait_until(lambda: status(first)["store"]["bytes"] >= 10 * MIB, "the layer is stored")
+            # Without a pause in new content, the usual copies are not made yet.
+            self.assertTrue(all(self.pull(first, item) for item in images))
+            self.assertEqual(self.survivors(first, images), images)
+
     def test_three_small_stores_hold_what_one_node_pulls(self):
         first, *_ = self.zone(8, 8, 8)
         images = [image(seed) for seed in range(17)]

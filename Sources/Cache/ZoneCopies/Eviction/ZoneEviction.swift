@@ -176,9 +176,20 @@ extension ZoneEviction: EvictionAdvisor {
         let takesPrivate = view.neighbors.contains {
             queries.counts($0) && $0.room != nil && $0.member.roles.contains(.private)
         }
-        return try await duplicates.round.nominate(bytes: excess, limit: EvictionRequest.blobLimit) {
-            duplicates.standing(of: $0) == .only && duplicates.size(of: $0) <= largest
-        }.blobs.filter { keys.shared($0.references).contains { $0.access == .public || takesPrivate } }
+        // The store passes over a blob that is being read, and evicts the next one instead.
+        var busy: Set<Int64> = []
+        while true {
+            let nominated = try await duplicates.round.nominate(bytes: excess, limit: EvictionRequest.blobLimit) {
+                !busy.contains($0) && duplicates.standing(of: $0) == .only && duplicates.size(of: $0) <= largest
+            }
+            let passedOver = Set(nominated.keys).subtracting(nominated.blobs.map(\.key))
+            if passedOver.isEmpty || busy.count >= EvictionRequest.blobLimit {
+                return nominated.blobs.filter { blob in
+                    keys.shared(blob.references).contains { $0.access == .public || takesPrivate }
+                }
+            }
+            busy.formUnion(passedOver)
+        }
     }
 }
 
