@@ -33,6 +33,18 @@ import Upstream
             ])
     }
 
+    @Test func asksHolderThatBecomesKnownBeforeGivingUp() {
+        var plan = play(
+            Self.nodes(Self.layer),
+            [Line(.start(), .askNodes()), Line(.notOffered(isLeased: true), .ask(.init(0)))])
+        plan.noteLateHolder()
+        #expect(plan.next(.failed(Self.refused(404)), now: Self.start) == .askNodes())
+        guard case .giveUp = plan.next(.notOffered(isLeased: true), now: Self.start) else {
+            Issue.record("the peers are asked more than once for one new holder")
+            return
+        }
+    }
+
     @Test func returnsToPeersWhenEverySourceHasFailed() {
         play(
             Self.with(Self.nodes(Self.layer)) { $0.fallsBack = [true, false] },

@@ -15,7 +15,7 @@ import Upstream
 ///   from peers or sources, are fetched under the lease that came with the peers' response. A node that loses
 ///   the lease follows its new holder.
 /// - Peers are passed over for a much faster source only until that source fails.
-/// - If no source serves the body, the plan waits for busy peers that have it.
+/// - If no source serves the body, the plan asks peers that have become known as holders, and waits for busy ones.
 /// - A transfer without readers ends, unless little is missing. The received bytes are kept: on disk if the
 ///   digest is known, otherwise for `TransferPolicy.parkedFor`.
 /// - If only ranges far beyond the contiguous prefix of a large body are read, only those ranges are fetched,
@@ -90,6 +90,8 @@ package struct PullPlan: Sendable {
     private(set) var mayPassNodes = true
     /// Whether peers that have the body were passed over for a source.
     private(set) var hasPassedNodes = false
+    /// Whether gossip has named a further holder since the peers were asked.
+    private var hasLateHolder = false
     /// Whether the holders in this zone were outpaced.
     private(set) var localZoneIsSlow = false
     private var backoff = BusyPeerBackoff()
@@ -274,7 +276,7 @@ package struct PullPlan: Sendable {
             // contiguous prefix.
             if body.isDigestNamed, sources.current == nil, isRemote { ask.to = ask.from + 1 }
             return .ask(ask)
-        case .wait where mayReturnToNodes, .giveUp where mayReturnToNodes:
+        case .wait where hasUntriedNodes, .giveUp where hasUntriedNodes:
             returnToNodes()
             return .askNodes()
         case .wait(let pause): return waitForSlot(now) ?? .wait(pause)
@@ -284,7 +286,13 @@ package struct PullPlan: Sendable {
         }
     }
 
+    private var hasUntriedNodes: Bool { mayReturnToNodes || hasLateHolder && mayAskNodes }
+
+    /// Records a holder that was not known when the peers were asked, as in the first moments after a start.
+    package mutating func noteLateHolder() { hasLateHolder = true }
+
     private mutating func returnToNodes() {
+        hasLateHolder = false
         (mayPassNodes, hasPassedNodes, localZoneIsSlow) = (false, false, false)
         nodeTriesLeft = Self.nodeTries
     }

@@ -16,6 +16,7 @@ extension Transfer {
         guard let peers = coordinator.peers, let wanted = request.peers else {
             return .notOffered(isLeased: false)
         }
+        _ = await findNewHolders()
         var search = download.search(having: ingest)
         search.localZoneFailed = localZoneFailed
         let (hasPassed, mayPass) = download.state.withLock { ($0.plan.hasPassedNodes, $0.plan.mayPassNodes) }
@@ -38,6 +39,14 @@ extension Transfer {
             return passesHolders
                 ? .passedOver(isLeased: lease != nil) : .notOffered(isLeased: lease != nil, isBusy: isBusy)
         }
+    }
+
+    /// Returns whether gossip names a holder that it has not named before. It sends nothing.
+    mutating func findNewHolders() async -> Bool {
+        guard let peers = coordinator.peers, let wanted = request.peers else { return false }
+        let before = knownHolders.count
+        knownHolders.formUnion(await peers.holders(of: wanted.ask, for: 0).map(\.id))
+        return knownHolders.count > before
     }
 
     mutating func fetchFromNodes() async -> PullPlan.Event {

@@ -1,4 +1,5 @@
 import ChunkStore
+import FetchPlanning
 import Gossip
 import NIOCore
 import PeerExchange
@@ -33,6 +34,8 @@ struct Transfer {
     var lease: (any PeerLease)?
     /// The members of other zones that this node has followed until they failed or were outpaced.
     var abandoned: Set<NodeID> = []
+    /// The peers that gossip has named as holders so far.
+    var knownHolders: Set<SourceID> = []
 
     /// - Parameter remains: the partial download left by an earlier transfer.
     init(_ download: Download, _ feed: VerifierFeed, _ remains: Ingest?) {
@@ -54,7 +57,11 @@ struct Transfer {
             case .askNodes(let localZoneFailed): event = await askNodes(localZoneFailed)
             case .fetchFromNodes where relay != nil: event = try await relayFromNodes()
             case .fetchFromNodes: event = await fetchFromNodes()
-            case .ask(let attempt): event = await open(attempt)
+            case .ask(let attempt):
+                event = await open(attempt)
+                if case .failed = event, await findNewHolders() {
+                    download.state.withLock { $0.plan.noteLateHolder() }
+                }
             case .begin(let size): event = try await begin(size)
             case .compare(let end): event = try await compare(upTo: end)
             case .read(let range): event = try await read(range)
