@@ -191,12 +191,12 @@ class Audit(OperatorScenario):
                 self.expect(self.send(method, path, role, given), status)
 
         self.assertEqual(self.recorded(steps), [
-            ("rollout", "till", "create by admin: revision 1"),
-            ("rollout", "till", "remove by admin: revision 2"),
-            ("site", "shop", "set by admin"),
-            ("site", "shop", 'config by admin; log.level = "info"'),
-            ("site", "absent", "logs by operator; node n"),
-            ("site", "recovery", "close by admin"),
+            ("rollout", "till", "create by token admin: revision 1"),
+            ("rollout", "till", "remove by token admin: revision 2"),
+            ("site", "shop", "set by token admin"),
+            ("site", "shop", 'config by token admin; log.level = "info"'),
+            ("site", "absent", "logs by token operator; node n"),
+            ("site", "recovery", "close by token admin"),
             ("pin", "go/a.test/*", None),
             ("unpin", "go/a.test/*", None),
         ])
@@ -214,7 +214,7 @@ class Audit(OperatorScenario):
         *records, (action, subject, reason) = self.recorded(steps)
         self.assertEqual(records, [
             ("site", "depot", "forget by command; 1 node"),
-            ("admin", "alarms", "clear by operator; until 2000"),
+            ("admin", "alarms", "clear by token operator; until 2000"),
             ("admin", "configuration", "reload by command; no changes applied"),
             ("admin", "store", "verify by command; 0 corrupt"),
         ])
