@@ -257,6 +257,17 @@ class Replicated(OfficeScenario):
             self.assertEqual((site["labels"], [node["name"] for node in site["nodes"]]), (["a=1", "b=1"], ["one"]))
             self.assertNotIn("is lost", office.log)
 
+    def test_a_new_node_gets_the_problems_of_a_site_that_is_off(self):
+        def codes(office):
+            nodes = site_of(office, "shop-a").get("nodes", [])
+            return [problem["code"] for node in nodes for problem in node.get("health", {}).get("active_problems", [])]
+
+        shop = self.enrolled_shop("shop-a", more=f'[keep]\nimages = ["{self.hq.host}/site/a:1", "{self.hq.host}/site/b:1"]\n')
+        wait_until(lambda: codes(self.hq) == ["keep_image_missing"] * 2, "the problems arrive")
+        shop.stop()
+        second = self.member("hq-2", "private", "rollout")
+        wait_until(lambda: codes(second) == codes(self.hq), "the report is replicated", 60)
+
     def test_a_site_polls_one_node_and_is_online_at_both(self):
         self.hq.write("conf.d/log.toml", "[log]\nrequests = true\n")
         self.hq.stop()
