@@ -138,8 +138,8 @@ def rule_faults(codes, rules):
 
 
 class Catalog(unittest.TestCase):
-    maxDiff = None
-    files = {file.name: file.read_text() for file in sorted(CATALOG.glob("*.swift"))}
+    def setUp(self):
+        self.files = {file.name: file.read_text() for file in sorted(CATALOG.glob("*.swift"))}
 
     def assert_none(self, faults):
         self.assertFalse(text := "\n".join(faults), "\n" + text)
