@@ -33,7 +33,7 @@ extension NodeStatus {
 
         let ofSite = snapshot.siteProblems.errors.map(\.description)
         if site == nil, !ofSite.isEmpty { site = Site(name: siteName, rollouts: [:], problems: []) }
-        site?.problems += ofSite
+        site?.problems = ofSite
     }
 }
 
