@@ -89,6 +89,13 @@ class Alarms(SettingsScenario):
             self.assertRegex(view, r"alarm at \d{4}-\d\d-\d\dT[\d:]+Z: .*corrupt")
             self.assertIn("sudo edgenode site alarms shop --seen\n", view)
 
+        self.assertIn("corrupt", self.hq.command("site", "alarms", "shop").stdout)
+        self.assertIn("corrupt", shop.command("alarms").stdout)
+        self.assertIn("corrupt", self.hq.command("site", "alarms", "shop", "--seen").stdout)
+        self.assertEqual(shop.command("alarms").stdout, "")
+        wait_until(lambda: health(self.hq)["alarms"] == 0, "the head office shows no alarm", 20)
+        self.assertIn("(no alarms)", self.hq.command("site", "alarms", "shop").stdout)
+
 
 class Lists(Scenario):
     def test_problems_are_grouped_by_code_with_the_most_severe_first(self):

@@ -1906,13 +1906,14 @@ components:
       type: object
       required: [verb, site]
       properties:
-        verb: {type: string, enum: [doctor, logs]}
+        verb: {type: string, enum: [doctor, logs, alarms]}
         site: {type: string}
         node: {type: string, description: The name or key of the only node to ask.}
         offline: {type: boolean, description: "For `doctor`, whether to skip the upstream checks."}
         lines: {type: integer, minimum: 1, maximum: 2000, default: 100, description: "For `logs`, the most lines from each node."}
         since_seconds: {type: integer, minimum: 1, description: "For `logs`, the maximum age of a line."}
         level: {type: string, enum: [debug, info, notice, warning, error], description: "For `logs`, the minimum level."}
+        seen_until: {type: string, description: "For `alarms`, clears those up to this `time` of a line. The answer's `lines` are the remaining alarms."}
       examples:
         - {verb: doctor, site: shop-oslo, offline: true}
         - {verb: logs, site: shop-oslo, node: oslo-1, lines: 20, since_seconds: 3600, level: notice}

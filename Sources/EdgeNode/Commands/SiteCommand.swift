@@ -21,7 +21,7 @@ struct SiteCommand: AsyncParsableCommand {
             Add.self, List.self, Show.self, Update.self, SiteConfigCommand.self, Token.self, Revoke.self,
             Replace.self, Remove.self,
             Adopt.self,
-            SiteDoctorCommand.self, SiteLogsCommand.self,
+            SiteDoctorCommand.self, SiteLogsCommand.self, SiteAlarmsCommand.self,
         ], defaultSubcommand: List.self)
 
     struct SettingOptions: ParsableArguments {

@@ -4,6 +4,7 @@ import NodeConfig
 import NodeEnvironment
 import NodeLogging
 import OperatorAPI
+import Problems
 import Support
 import Synchronization
 import Upstream
@@ -12,6 +13,7 @@ import Upstream
 final class NodeDiagnostics: Sendable {
     struct Source: Sendable {
         let log: RecentLog
+        let problems: ProblemRegistry
         /// The main configuration file.
         let file: String?
         /// Reads the configuration from disk. Blocks.
@@ -40,6 +42,11 @@ final class NodeDiagnostics: Sendable {
         var answer = DiagnosticAnswer()
         switch query.verb {
         case .logs: answer.lines = Self.select(source.log.lines, for: query, now: Date())
+        case .alarms:
+            if let time = query.seenUntil { source.problems.acknowledge(until: time) }
+            answer.lines = source.problems.latest.alarms.map {
+                LogLine(time: Timestamp.text($0.time), level: .error, message: "\($0.problem)")
+            }
         case .doctor:
             do { answer.findings = try await doctor(offline: query.offline == true)?.findings } catch {
                 answer.failure = "the checks failed: \(error)"

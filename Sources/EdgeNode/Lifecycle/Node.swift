@@ -148,7 +148,7 @@ package final class Node: Sendable {
                 settings: settings)
             parts.persistent.diagnostics.connect(
                 NodeDiagnostics.Source(
-                    log: output.recent, file: file, reading: reading,
+                    log: output.recent, problems: output.problems, file: file, reading: reading,
                     active: { [weak parts] in parts.map { ($0.configuration, $0.secrets) } }))
             return try await serve(parts, reloader, restarts, configuration, folder: folder, repair: repair)
         } catch {

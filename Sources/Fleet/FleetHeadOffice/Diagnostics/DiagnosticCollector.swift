@@ -26,6 +26,9 @@ struct DiagnosticCollector: Sendable {
             for target in targets {
                 group.addTask {
                     if let obstacle = target.obstacle(among: site) { return obstacle }
+                    if query.verb == .alarms, query.seenUntil == nil, let known = target.alarmsFromReport {
+                        return known
+                    }
                     return try await ask(target)
                 }
             }

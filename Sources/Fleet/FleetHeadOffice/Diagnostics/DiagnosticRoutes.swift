@@ -9,8 +9,8 @@ package enum DiagnosticRoutes {
         access: .role(.operator, "to diagnose a site"), request: .json().validated { try $0.validate() },
         response: .json(), failures: .text(types: [(CommandFailure.self, 422)], unexpected: 503),
         audit: .recordRequest(.site) { query, user in
-            AuditNote(
-                query.site, query.verb.rawValue, by: user, details: query.node.map { ["node \($0)"] } ?? [])
+            let details = [query.node.map { "node \($0)" }, query.seenUntil.map { "seen until \($0)" }]
+            return AuditNote(query.site, query.verb.rawValue, by: user, details: details.compactMap(\.self))
         })
 
     package static func handlers(_ fleet: FleetService) -> [OperatorHandler] {

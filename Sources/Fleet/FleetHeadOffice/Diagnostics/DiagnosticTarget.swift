@@ -30,6 +30,17 @@ struct DiagnosticTarget: Sendable {
                 + "connect one node of the site to the head office")
     }
 
+    /// Returns the result of the verb `alarms` for a node that need not or cannot be asked, or nil.
+    var alarmsFromReport: SiteDiagnosis.Node? {
+        guard let health = report?.health, health.alarmDetails?.isEmpty != false else { return nil }
+        guard health.alarms > 0 else {
+            return SiteDiagnosis.Node(name: name, key: key, answer: DiagnosticAnswer(lines: []))
+        }
+        return result(
+            .unsupported,
+            "its release (\(health.version)) cannot answer; upgrade it, which also clears its alarms")
+    }
+
     func result(_ state: SiteDiagnosis.State, _ detail: String) -> SiteDiagnosis.Node {
         SiteDiagnosis.Node(name: name, key: key, state: state, detail: detail)
     }

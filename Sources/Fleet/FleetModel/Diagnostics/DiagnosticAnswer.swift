@@ -12,7 +12,7 @@ package struct DiagnosticAnswer: Codable, Sendable, Equatable {
         strings: ["message": 8 * textLimit, "text": 8 * textLimit])
 
     package var findings: [Finding]?
-    /// Oldest first.
+    /// The log lines or the alarms, oldest first.
     package var lines: [LogLine]?
     /// Whether older lines were left out because of the size limit.
     package var truncated: Bool?

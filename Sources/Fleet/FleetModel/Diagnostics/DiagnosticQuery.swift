@@ -2,7 +2,7 @@ import Support
 
 /// What an operator asks the nodes of a site (docs/sites.md#remote-diagnostics).
 package struct DiagnosticQuery: Codable, Sendable, Equatable {
-    package enum Verb: String, Codable, Sendable { case doctor, logs }
+    package enum Verb: String, Codable, Sendable { case doctor, logs, alarms }
 
     package static let defaultLines = 100
     package static let lineLimit = 2000
@@ -17,6 +17,8 @@ package struct DiagnosticQuery: Codable, Sendable, Equatable {
     package var lines: Int?
     package var sinceSeconds: Int?
     package var level: LogLine.Level?
+    /// For `alarms`: clears the alarms up to this time of the node's clock, so that a repeated request clears no later one.
+    package var seenUntil: String?
 
     package init(_ verb: Verb, site: String) {
         self.verb = verb
@@ -27,6 +29,10 @@ package struct DiagnosticQuery: Codable, Sendable, Equatable {
     package func validate() throws(CommandFailure) {
         guard (1...Self.lineLimit).contains(lines ?? 1) else {
             throw CommandFailure(.usage, "the number of lines must be 1 to \(Self.lineLimit)")
+        }
+        if let seenUntil, verb != .alarms || !LogLine.isTime(seenUntil) {
+            throw CommandFailure(
+                .usage, "seen_until needs the verb alarms, and a time such as 2030-01-31T12:00:00.000Z")
         }
         guard sinceSeconds ?? 1 > 0 else {
             throw CommandFailure(.usage, "the age of the lines must be at least one second")

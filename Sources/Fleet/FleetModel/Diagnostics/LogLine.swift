@@ -15,6 +15,19 @@ package struct LogLine: Codable, Sendable, Equatable {
     /// The message, followed by its fields as `key=value`.
     package var message: String
 
+    package init(time: String, level: Level, message: String) {
+        self.time = time
+        self.level = level
+        self.message = message
+    }
+
+    /// Whether the text has the form of `time`.
+    package static func isTime(_ text: String) -> Bool {
+        let zero = UInt8(ascii: "0")
+        let form = text.utf8.map { (zero...zero + 9).contains($0) ? zero : $0 }
+        return form.elementsEqual("0000-00-00T00:00:00.000Z".utf8)
+    }
+
     /// Parses a line of the log format `human`, without its line feed.
     package init?(parsing line: String) {
         let parts = line.utf8.split(separator: UInt8(ascii: " "), maxSplits: 2)
