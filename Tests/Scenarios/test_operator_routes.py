@@ -192,7 +192,7 @@ class Audit(OperatorScenario):
 
         self.assertEqual(self.recorded(steps), [
             ("rollout", "till", "create by token admin: revision 1"),
-            ("rollout", "till", "remove by token admin: revision 2"),
+            ("rollout", "till", "remove by token admin: revision 1"),
             ("site", "shop", "set by token admin"),
             ("site", "shop", 'config by token admin; log.level = "info"'),
             ("site", "absent", "logs by token operator; node n"),
