@@ -39,7 +39,7 @@ soak: ## Run all tests, long ones and fuzzers included, starting with the most o
 bench: ## Compare edgenode with nginx, Varnish, docker-registry and others (sections="hot-small cluster", quick=1, long=1)
 	@scripts/bench.sh $(if $(quick),--quick) $(if $(long),--long) $(sections)
 
-docs: ## Regenerate the command, configuration and metrics references (EDGENODE=PROGRAM skips the build)
+docs: ## Regenerate the references of commands, keys, metrics and problems (EDGENODE=PROGRAM skips the build)
 	@[ -n '$(EDGENODE)' ] || $(MAKE) --no-print-directory build
 	@python3 -B scripts/generate_reference.py '$(or $(EDGENODE),.build/release/edgenode)'
 
