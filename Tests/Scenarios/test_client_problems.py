@@ -1,6 +1,5 @@
 """The head office shows what is wrong with a site's clients, each with its whole remedy (docs/clients.md)."""
 
-import json
 import re
 import shlex
 import shutil
@@ -42,6 +41,8 @@ class Reports(SiteScenario):
         self.refresh(applied=EARLIER_SCRIPT)
         self.assertNotIn("x509", self.shows("restart_pending", "client_script_outdated"))
         self.assertIn("restart of dockerd", self.health()["problem"])
+        self.assertIn("with the pin and a node's address from the head office's edgenode site show shop-a", self.hq.command("fleet", check=False).stdout)
+        self.assertEqual(self.site("show", "shop-a")["sites"][0]["pin"], re.search(r"sha256//\S+", self.shop.join_output)[0])
         self.refresh(script="2", applied="ok")
         self.shows()
         self.assertEqual(site_of(self.hq, "shop-a")["state"], "ok")
@@ -69,9 +70,9 @@ class Reports(SiteScenario):
 
     def test_the_stored_codes_apply(self) -> None:
         self.shop.stop()
-        text = (FIXTURE / "clients.json").read_text()
         # The records expire, so they get the present time.
-        (data(self.shop) / "fleet/clients.json").write_text(re.sub(r"(?<=:)\d{10}\b", str(int(time.time())), json.dumps(json.loads(text), separators=(",", ":"))))
+        records = re.sub(r"(?<=:)\d{10}\b", str(int(time.time())), (FIXTURE / "clients.json").read_text())
+        (data(self.shop) / "fleet/clients.json").write_text(records)
         self.shop.start()
         shown = self.shop.command("status", check=False).stdout
         self.assertIn("sudo systemctl restart docker", shown)
@@ -81,6 +82,7 @@ class Reports(SiteScenario):
 class StoredReport(SiteScenario):
     def test_it_has_the_cause_of_a_failed_pull(self) -> None:
         hq = self.node()
+        hq.configure("")
         (data(hq) / "fleet").mkdir(parents=True)
         shutil.copy(FIXTURE / "reports", data(hq) / "fleet")
         hq.start()

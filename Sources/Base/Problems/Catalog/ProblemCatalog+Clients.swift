@@ -23,6 +23,11 @@ extension ProblemCode {
         remedy: """
             restart dockerd when the containers may stop, then run there the setup command that \
             `edgenode tls show` prints on the node
+            """,
+        siteRemedy: """
+            restart dockerd when the containers may stop, then run there \
+            the setup command, with the pin and a node's address \
+            from the head office's edgenode site show {site:shell}
             """)
 
     package static let clientSetupFailed = ProblemCode(
@@ -31,7 +36,11 @@ extension ProblemCode {
         text: """
             {count:client} ({clients}) failed to apply the settings ("{reason}")
             """,
-        remedy: "fix the cause, then run there the setup command that `edgenode tls show` prints on the node")
+        remedy: "fix the cause, then run there the setup command that `edgenode tls show` prints on the node",
+        siteRemedy: """
+            fix the cause, then run there the setup command, with the pin and a node's address \
+            from the head office's edgenode site show {site:shell}
+            """)
 
     package static let clientsCutOff = ProblemCode(
         "clients_cut_off", .error,
@@ -40,6 +49,11 @@ extension ProblemCode {
         remedy: """
             give the node that address again, or run on these clients the setup command that \
             `edgenode tls show` prints on the node
+            """,
+        siteRemedy: """
+            give the node that address again, or run on these clients \
+            the setup command, with the pin and a node's address \
+            from the head office's edgenode site show {site:shell}
             """)
 
     package static let clientRegistryMissing = ProblemCode(
@@ -47,7 +61,11 @@ extension ProblemCode {
         summary: "clients without a relay lack a registry that a rollout needs",
         text:
             "{count:client} ({clients}) cannot pull from {subject} through the node, but a rollout needs it",
-        remedy: "run on these clients the setup command that `edgenode tls show` prints on the node")
+        remedy: "run on these clients the setup command that `edgenode tls show` prints on the node",
+        siteRemedy: """
+            run on these clients the setup command, with the pin and a node's address \
+            from the head office's edgenode site show {site:shell}
+            """)
 
     package static let registryNotOffered = ProblemCode(
         "registry_not_offered", .error,
@@ -70,7 +88,11 @@ extension ProblemCode {
             {count:client} ({clients}) must be set up again, because docker 29 bypasses the node with the \
             settings of an earlier release
             """,
-        remedy: "run there the setup command that `edgenode tls show` prints on the node")
+        remedy: "run there the setup command that `edgenode tls show` prints on the node",
+        siteRemedy: """
+            run there the setup command, with the pin and a node's address \
+            from the head office's edgenode site show {site:shell}
+            """)
 }
 
 // MARK: platforms

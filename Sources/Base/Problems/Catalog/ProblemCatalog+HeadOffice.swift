@@ -76,7 +76,10 @@ extension ProblemCode {
             disconnected head office nodes have both created a CA for the site {subject}, and this node's \
             is lost
             """,
-        remedy: "run the command from edgenode site show {subject:shell} on the site's clients again")
+        remedy: """
+            run the setup command on the site's clients again, with the pin and a node's address \
+            from edgenode site show {subject:shell}
+            """)
 }
 
 // MARK: rollouts
