@@ -35,10 +35,9 @@ class NodeProblems(Scenario):
         node = self.node()
         request = f"openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=node -days {days} -keyout key -out crt"
         subprocess.run(request.split(), cwd=node.folder, check=True, capture_output=True)
-        credentials = node.write("credentials", token_table("ci"))
         node.configure(
             f'[tls]\ncertificate_file = "{node.folder}/crt"\nprivate_key_file = "{node.folder}/key"\nallow_http = true\n'
-            f'[access]\ncredentials_file = "{credentials}"\n' + token_table("ops", "operator")
+            + token_table("ops", "operator")
         )
         node.start()
         return node

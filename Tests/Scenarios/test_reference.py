@@ -67,6 +67,7 @@ class Reference(Scenario):
         catalog = "".join(file.read_text() for file in ROOT.glob("Sources/Base/Problems/Catalog/*.swift"))
         documented = re.findall(r"(?m)^### (\w+)\n\n.+\n\n- Severity: (\w+)\n- Message: .+\n- Remedy: .+", page("problems"))
         self.assertCountEqual(documented, re.findall(r'ProblemCode\(\s*"(\w+)",\s*\.(\w+)', catalog))
+        self.assertEqual(page("problems").count("- Remedy at an enrolled site: "), catalog.count("siteRemedy:"))
 
     def test_undocumented_metric_key_or_table_is_reported(self):
         root = self.checkout()

@@ -40,7 +40,7 @@ These metrics appear at the head office. A series whose value is unknown is omit
     ("Hosted content", "hosted", """\
 These metrics appear on a node that hosts images or modules. A count that is unknown is omitted."""),
     ("Webhooks", "webhook", "These metrics appear for each `[[webhook]]` table."),
-    ("Cluster", "cluster|peer|gossip", """\
+    ("Cluster", "cluster|peer|gossip|other_zones", """\
 Except for `edgenode_cluster_alone`, these metrics appear only in a cluster. The label `peer` is the peer's public key. At most
 64 peers have series."""),
     ("Copies in a zone", "copies|copy|survival", """\

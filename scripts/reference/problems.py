@@ -22,8 +22,8 @@ def sentence(text: str) -> str:
 
 def entry(code: dict[str, str]) -> list[str]:
     items = [("Severity", code["severity"]), ("Message", prose(code["text"])), ("Remedy", prose(code["remedy"]))]
-    if "site_remedy" in code:
-        items.append(("Remedy at an enrolled site", prose(code["site_remedy"])))
+    if "siteRemedy" in code:
+        items.append(("Remedy at an enrolled site", prose(code["siteRemedy"])))
     return [f"### {code['name']}", sentence(code["summary"]), "\n".join(f"- {label}: {text}" for label, text in items)]
 
 
