@@ -38,7 +38,7 @@ extension ProblemCode {
             the disk
             """,
         siteRemedy: """
-            at the head office, run edgenode site doctor {site:shell} to check the disk; if it has room, run \
+            at the head office, run edgenode site doctor {site:shell} to check the disk; if it is sound and has room, run \
             edgenode site config {site:shell} --set store.capacity=SIZE
             """,
         isPublic: true)

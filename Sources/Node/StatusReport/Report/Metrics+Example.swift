@@ -54,7 +54,13 @@ extension Metrics {
             },
             "nodes": [{
               "key": "", "name": "", "state": "ok", "clockSkewSeconds": 0, "cloned": false,
-              "observedProblems": [{"code": "*", "severity": "error", "subject": "", "facts": {}, "text": "", "remedy": ""}],
+              "observedProblems": [
+                {"code": "*", "severity": "event", "subject": "", "facts": {}, "text": "", "remedy": ""},
+                {"code": "*", "severity": "warning", "subject": "", "facts": {}, "text": "", "remedy": ""},
+                {"code": "*", "severity": "error", "subject": "", "facts": {}, "text": "", "remedy": ""},
+                {"code": "*", "severity": "critical", "subject": "", "facts": {}, "text": "", "remedy": ""},
+                {"code": "*", "severity": "fatal", "subject": "", "facts": {}, "text": "", "remedy": ""}
+              ],
               "health": {"version": "", "alarms": 0, "storeBytes": 0, "storeLimit": 0, "wanBytes": 0, "linkBytes": 0}
             }]
           }],
