@@ -59,6 +59,7 @@ SCENARIOS = {
     "login-proofs": ["test_containerd_logins.Files.test_proofs_are_private_limited_to_their_registry_and_removed"],
     "member-histories": ["test_discovery.Departed.test_the_stored_histories_apply"],
     "name-records": ["test_mutable_names.Tags.test_the_released_record_is_read"],
+    "other-zone-bytes": ["test_wan_usage.StoredReports.test_a_report_has_the_content_for_other_zones"],
     "partial-offer": ["test_partials.Offers.test_the_stored_offer_is_served"],
     "platform-claims": ["test_guests.Platforms.test_the_stored_claims_apply"],
     "protections": ["test_protection.Pins.test_the_released_records_are_read"],

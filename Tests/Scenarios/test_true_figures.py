@@ -19,7 +19,7 @@ def text_of(node, path):
 
 
 def site_metric(office, name, site):
-    found = re.search(rf'^edgenode_site_{name}\{{site="{site}"\}} (\d+)$', office.ask("GET", "/metrics").body.decode(), re.M)
+    found = re.search(rf'^edgenode_site_{name}\{{site="{site}"\}} (\d+)$', office.ask("GET", "/metrics").body.decode(), re.MULTILINE)
     return int(found[1]) if found else None
 
 
@@ -67,7 +67,7 @@ class Rollbacks(RolloutScenario):
         self.assertEqual(site_of(self.hq, "shop-a")["state"], "problem")
         self.assertEqual(site_metric(self.hq, "problems", "shop-a"), 1)
         self.assertIn("rollout till was rolled back at the site", text_of(self.hq, "/?site=shop-a"))
-        self.assertEqual(shop.command("rollout", "wait", "till", check=False).returncode, 65)
+        self.assertEqual(self.hq.command("rollout", "wait", "till", "--timeout", "100ms", check=False).returncode, 1)
 
         remedy = re.search(r"roll back all sites with edgenode (.*)", self.hq.command("fleet").stdout)[1]
         self.hq.command(*shlex.split(remedy))

@@ -82,6 +82,10 @@ class StoredReports(Scenario):
         self.assertEqual(site_of(office, "shop-a")["nodes"][0]["health"], expected)
         self.assertEqual(site_metric(office, "link_bytes"), expected["link_bytes"])
 
+    def test_a_report_has_the_content_for_other_zones(self) -> None:
+        health = site_of(self.office("other-zone-bytes"), "depot")["nodes"][0]["health"]
+        self.assertEqual(health, json.loads((RELEASED / "other-zone-bytes/health.json").read_text()))
+
     def test_an_earlier_report_is_not_shown_as_all_traffic(self) -> None:
         office = self.office("whole-layers")
         self.assertRegex(office.command("fleet").stdout, r"at least [\d.]+ \w+ +unknown")
