@@ -116,7 +116,7 @@ class Enrolled(SiteScenario):
         message = json.loads(self.expect(refusal, 507).body)["errors"][0]["message"]
         advice = message[message.index("hosted images fill the store") :]
         self.assertIn(advice, hq.command("status").stdout)
-        self.assertIn(advice, " ".join(hq.command("doctor", check=False).stdout.split()))
+        self.assertIn(advice.replace("; ", " -> ", 1), " ".join(hq.command("doctor", check=False).stdout.split()))
         header, key, *commands = re.findall(r"`(.*?)`", advice.replace("`edgenode setup`", ""))
         self.add_to_setup(f"\n{header}\n{key}\n")
         for command in commands:

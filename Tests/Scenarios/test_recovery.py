@@ -164,7 +164,7 @@ class Decisions(RecoveryScenario):
         hq.start()
         self.assertEqual(pending(hq), changes)
         for command in ["status"], ["doctor", "--offline"]:
-            self.assertIn("4 returned changes; see edgenode fleet, then run edgenode fleet approve", words(hq, *command))
+            self.assertRegex(words(hq, *command), "4 returned changes(;| ->) see edgenode fleet, then run edgenode fleet approve")
         self.assertIn(f"{changes[f'for all sites: {CAPACITY}']} oslo-1 of oslo for all sites: {CAPACITY}", words(hq, "fleet"))
         self.assertIn("edgenode fleet approve", hq.command("rollout", "rollback", "till", check=False).stderr)
 
