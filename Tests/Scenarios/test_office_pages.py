@@ -29,12 +29,12 @@ class AfterSetup(SiteScenario):
             hq.command("rollout", "create", "till", "--from", f"{hq.host}/site/till:{tag}", "--to", "shop-*", *options)
         pages = {
             "": ["Logged in as", "No site has reported its traffic"],
-            "fleet": ["shop-oslo unknown pending active: unknown never"],
+            "fleet": ["shop-oslo unknown (not joined) pending active: unknown never"],
             "site=shop-oslo": ["has never reported"],
             "image=site/till": [f"docker pull {hq.host}/site/till:8-fix", "8-fix hosted 20", Image("9").digest],
             "rollout=till": [
-                "the others get revision 1", "22:00-06:00", f"{hq.host}/site/till:9 dropped", "site/till:8-fix added",
-                "revision 2 (till:8-fix) candidate", "revision 1 (till:9) released", "0 of 1 complete",
+                "the others get revision 1", "22:00-06:00", f"dropped {hq.host}/site/till:9", f"added {hq.host}/site/till:8-fix",
+                "0 of 1 complete",
             ],
             "rollout=till&revision=1": [Image("9").digest, "Window any time"],
         }
@@ -44,6 +44,10 @@ class AfterSetup(SiteScenario):
             self.assertNotIn("Log in", page)
             for text in texts:
                 self.assertIn(text, page)
+        self.assertRegex(
+            text_of(hq.ask("GET", "/?rollout=till", admin)),
+            r"revision 2 \(till:8-fix\) [^(]* candidate .* revision 1 \(till:9\) [^(]* released",
+        )
         self.expect(hq.ask("GET", "/?rollout=till&revision=3", admin), 404)
         self.check_client_commands(hq, admin)
         self.check_client_commands(self.enrolled_shop("shop-bergen"))
