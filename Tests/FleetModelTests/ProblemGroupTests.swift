@@ -26,6 +26,13 @@ import Testing
         Problem(code: code, severity: severity, subject: subject, facts: [:])
     }
 
+    @Test func aSiteCannotChooseTheArgumentsOfTheHeadOfficesOwnAdvice() {
+        let claim = Problem(.pullOutsideScope, ["pattern": "*"])
+        let shown = site("shop", ["shop": [claim]], isEnrolled: true).nodes[0].health?.activeProblems
+        #expect(shown?.map(\.code) == ["pull_outside_scope"])
+        #expect(shown?.first?.description.contains("--allow") == false)
+    }
+
     private func alarm(at time: Int64) -> Problem {
         var alarm = Problem(.unclassifiedAlarm, ["reason": "bad block"])
         alarm.since = time

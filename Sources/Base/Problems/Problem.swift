@@ -82,10 +82,14 @@ package struct Problem: Sendable, Hashable, Codable, CustomStringConvertible {
 
     /// Returns the problem as a caller sees it who may not read the names of content.
     package func hidingFacts(behind placeholder: String) -> Problem {
-        if definition?.isPublic == true { return self }
+        definition?.isPublic == true ? self : withoutFacts(remedy: placeholder)
+    }
+
+    /// Returns the problem with nothing but its code's summary.
+    package func withoutFacts(remedy: String) -> Problem {
         var hidden = Problem(code: code, severity: severity, subject: "", facts: [:], since: since)
         hidden.text = definition?.summary ?? code
-        hidden.remedy = placeholder
+        hidden.remedy = remedy
         return hidden
     }
 }

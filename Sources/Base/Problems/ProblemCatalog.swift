@@ -13,5 +13,12 @@ package enum ProblemCatalog {
 
     private static let byName = Dictionary(codes.map { ($0.name, $0) }) { first, _ in first }
 
+    /// Whether only the head office raises a code, so that a site's claim of it must not become a command to run.
+    package static func isHeadOfficeCode(of problem: Problem) -> Bool {
+        let aboutReports: [ProblemCode] = [.problemsOmitted, .alarmsOmitted, .olderNodeAlarm]
+        let codes = headOffice.codes + fleet.codes + failedPulls.codes
+        return codes.contains(where: problem.has) && !aboutReports.contains(where: problem.has)
+    }
+
     package static func code(named name: String) -> ProblemCode? { byName[name] }
 }

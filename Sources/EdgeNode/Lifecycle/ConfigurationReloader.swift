@@ -201,7 +201,9 @@ final class ConfigurationReloader: Sendable {
     private func showCertificate(of configuration: NodeConfiguration, _ server: HTTPServer)
         async throws(CommandFailure)
     {
-        guard let tls = configuration.servedTLS else { return }
+        guard let tls = configuration.servedTLS else {
+            return logger.problems.set([], for: Self.certificateSource)
+        }
         do { try await server.renew(tls, allowsPlain: configuration.https.allowsHTTP) } catch {
             throw CommandFailure(.configuration, "tls: \(error)")
         }
@@ -289,6 +291,8 @@ final class ConfigurationReloader: Sendable {
     }
 
     private func renew(_ files: [String], isSecret: Bool) async {
+        // An invalid certificate may have kept a changed secret from loading.
+        let isSecret = isSecret || !parts.persistent.output.problems.latest[Self.secretSource].isEmpty
         do {
             try await exclusively {
                 let configuration = self.parts.configuration

@@ -8,6 +8,6 @@ extension CertificateRejections {
     /// Names the last client that has rejected the certificate for a new name of the head office.
     package var problem: Problem? {
         guard let last, ContinuousClock.now - last.time < Self.lifetime else { return nil }
-        return Problem(.certificateRejected, subject: last.client, ["name": last.name])
+        return Problem(.certificateRejected, subject: last.name, ["client": last.client])
     }
 }

@@ -115,5 +115,7 @@ extension ProblemCode {
         "older_node_alarm", .event,
         summary: "a node of an earlier release has an alarm",
         text: "{reason}",
-        remedy: "to acknowledge it, run edgenode alarms --seen on that node, or upgrade the node")
+        remedy:
+            "to acknowledge it and see any problem that it hides, run edgenode alarms --seen on that node, or upgrade the node"
+    )
 }

@@ -80,7 +80,8 @@ extension ProblemCode {
     package static let certificateRejected = ProblemCode(
         "certificate_rejected", .error,
         summary: "a client does not trust the site's reissued CA",
-        text: "the client {subject} rejected the certificate for {name}, which needs the site's reissued CA",
+        text:
+            "the client {client} rejected the certificate for {subject}, which needs the site's reissued CA",
         remedy: "run the client setup command there again (on the node, sudo edgenode tls show prints it)",
         siteRemedy: """
             run there the setup command, with the pin and a node's address \

@@ -26,9 +26,13 @@ extension NodeReport.Health {
     /// Returns the health with a code for every problem, in the words of this release.
     /// - Parameter node: the node, if the head office can apply remedies to it.
     func worded(for node: Problem.SiteNode?) -> Self {
+        func word(_ problem: Problem) -> Problem {
+            guard ProblemCatalog.isHeadOfficeCode(of: problem) else { return problem.worded(for: node) }
+            return problem.withoutFacts(remedy: "run edgenode doctor for that node")
+        }
         var health = classifyingSentence
-        health.activeProblems = health.activeProblems?.map { $0.worded(for: node) }
-        health.alarmDetails = health.alarmDetails?.map { $0.worded(for: node) }
+        health.activeProblems = health.activeProblems?.map(word)
+        health.alarmDetails = health.alarmDetails?.map(word)
         health.failedPulls = health.failedPulls?.map { $0.worded(for: node) }
         return health
     }
@@ -72,10 +76,15 @@ extension NodeReport.Health {
 
     /// Returns the health without text that can name content.
     func hidingMessages(behind placeholder: String) -> Self {
+        // A site chooses its facts, so even those of a public code may be anything. Only the counts stay.
+        func hide(_ problem: Problem) -> Problem {
+            let isCount = problem.has(.problemsOmitted) || problem.has(.alarmsOmitted)
+            return isCount ? problem : problem.withoutFacts(remedy: placeholder)
+        }
         var view = self
         view.problem = problem.map { _ in placeholder }
-        view.activeProblems = activeProblems?.map { $0.hidingFacts(behind: placeholder) }
-        view.alarmDetails = alarmDetails?.map { $0.hidingFacts(behind: placeholder) }
+        view.activeProblems = activeProblems?.map(hide)
+        view.alarmDetails = alarmDetails?.map(hide)
         view.failedPulls = failedPulls?.map { $0.hiding(behind: placeholder) }
         return view
     }

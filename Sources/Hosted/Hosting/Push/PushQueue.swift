@@ -328,6 +328,8 @@ package final class PushQueue: QueuedPushes {
         slot.outcome.fulfil(.refused(reason))
         reportProblems()
         guard isFirstRefusal else { return }
+        let isListed = backlog.slots.withLock { $0.problems }.contains { $0.subject == slot.push.description }
+        if !isListed { logger.error("queued push of \(slot.push.description) is refused: \(reason.message)") }
         audit.record(
             AuditEvent(.deny, slot.push.description, reason: reason.message, digest: "\(slot.push.digest)"))
     }
