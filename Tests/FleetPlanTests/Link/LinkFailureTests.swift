@@ -63,6 +63,18 @@ import Testing
         #expect(link.times(of: .fetchLists) == [10, 11, 13, 17] && link.plan.status.rejections.isEmpty)
     }
 
+    @Test func aListThatIsRefusedAfterThreeAcceptedReportsIsRejected() {
+        var link = SimulatedLink.connected()
+        link.reply.offers = ["till": 1]
+        link.fetchedLists.failure = .unreachable("502")
+        link.fetchedLists.refused["till"] = ListRejection(serial: 1, reason: "502")
+        link.announceNews()
+        link.run(seconds: 2)
+        #expect(link.plan.status.rejections.isEmpty)
+        link.run(seconds: 2)
+        #expect(link.plan.status.rejections["till"]?.reason == "502")
+    }
+
     @Test(arguments: [(true, 1, false), (true, 2, true), (false, 1, true)])
     func pollsGetHeadersOnlyIfAProxyNeedsThem(isUnknownPath: Bool, refusals: Int, needsHeaders: Bool) {
         var link = SimulatedLink()

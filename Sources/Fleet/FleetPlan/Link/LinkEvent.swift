@@ -79,7 +79,9 @@ package enum UplinkFailure: Sendable, Equatable {
 package struct FetchedLists: Sendable {
     package var accepted: [String] = []
     package var rejected: [String: ListRejection] = [:]
-    /// Why the remaining lists were not fetched.
+    /// The lists that got a response which an ingress without a backend would send too.
+    package var refused: [String: ListRejection] = [:]
+    /// Why some lists were not fetched.
     package var failure: UplinkFailure?
     /// The registries and private modules in the site's rollouts afterwards. Most revisions do not change them.
     package var rolledOutNames: Set<String> = []

@@ -1,5 +1,6 @@
 import FleetModel
 import Problems
+import Support
 
 /// Why a list that an uplink has offered is not accepted.
 package struct ListRejection: Sendable, Equatable {
@@ -19,8 +20,12 @@ package struct ListRejection: Sendable, Equatable {
 struct RejectedLists: Sendable {
     /// In intervals.
     private static let lifetime = 10
+    /// After this many refusals the cause is the list, and not an outage.
+    private static let refusalLimit = 3
 
     private var lists: [String: (rejection: ListRejection, end: ContinuousClock.Instant)] = [:]
+    /// How often in a row each list was refused although the report before it was accepted.
+    private var refusals: [String: Int] = [:]
     private var isRelay = false
 
     var byName: [String: ListRejection] { lists.mapValues(\.rejection) }
@@ -38,7 +43,13 @@ struct RejectedLists: Sendable {
 
     mutating func record(_ fetched: FetchedLists, _ step: inout LinkStep) {
         for name in fetched.accepted { lists[name] = nil }
-        for (name, rejection) in fetched.rejected.sorted(by: { $0.key < $1.key }) {
+        let earlier = exchange(&refusals, with: [:])
+        var rejected = fetched.rejected
+        for (name, rejection) in fetched.refused {
+            let count = earlier[name, default: 0] + 1
+            if count < Self.refusalLimit { refusals[name] = count } else { rejected[name] = rejection }
+        }
+        for (name, rejection) in rejected.sorted(by: { $0.key < $1.key }) {
             if lists[name] == nil {
                 step.add(.log(.warning, "rollout \(name) is not accepted: \(rejection.reason)"))
                 guard lists.count < Rollout.countLimit else { continue }

@@ -56,6 +56,8 @@ struct LinkDriver {
                 }
             }
             for (_, task) in running.values { task.cancel() }
+            // The neighbors take over the polls while this node finishes its responses.
+            link.status.update { $0.sessions = [:] }
         }
     }
 

@@ -79,7 +79,8 @@ struct UplinkClient: Sendable {
                 fetched.accepted.append(name)
             } catch  where Self.isLinkFailure(error) {
                 fetched.failure = UplinkFailure(error)
-                return fetched
+                guard error is Uplink.Refusal else { return fetched }
+                fetched.refused[name] = ListRejection(serial: serial, reason: "\(error)")
             } catch {
                 let signer = (error as? RolloutLibrary.Refusal)?.untrustedSigner
                 fetched.rejected[name] = ListRejection(
