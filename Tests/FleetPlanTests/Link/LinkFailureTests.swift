@@ -24,6 +24,7 @@ import Testing
     ) {
         var link = SimulatedLink(isEnrolled: isEnrolled)
         link.reportFailures[first] = failure
+        link.profileFailure = "refused"
         link.run(seconds: delays.reduce(0, +))
         let times = link.times(of: .report)
         #expect(zip(times.dropFirst(), times).map { $0 - $1 } == delays)
