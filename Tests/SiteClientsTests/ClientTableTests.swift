@@ -174,7 +174,6 @@ struct ClientTableTests {
 
     @Test mutating func allProblemsAreListedAtOnce() {
         table.addresses.own = ["10.0.0.2", "10.0.0.3"]
-        table.addresses.own = ["10.0.0.2", "10.0.0.3"]
         setUp("name=a&refresh=no&applied=disk+full")
         setUp("name=b&refresh=no&applied=no+awk", from: "10.0.0.8", hosts: ["10.0.0.3"])
         table.watch(Self.revision("1", registry: "quay.io"), of: "app", isNew: true)
