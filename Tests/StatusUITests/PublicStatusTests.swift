@@ -18,7 +18,7 @@ struct PublicStatusTests {
         "upstreams.url", "registries.name", "peers.node", "peers.zone", "peers.state", "peers.address",
         "peers.software", "peers.name", "warming.name", "certificates.name", "site.name", "checks.name",
         "checks.summary", "site.rollouts.key.wholeLayers.reason", "survival.atRisk.reason",
-        "survival.unknown.node", "survival.unknown.reason",
+        "survival.unknown.node", "survival.unknown.reason", "site.failedPulls.code",
     ]
 
     private func get(_ path: String, _ status: NodeStatus) async -> String {
@@ -50,7 +50,8 @@ struct PublicStatusTests {
             return String(decoding: json, as: UTF8.self).replacing(/(?m)"[^"\n]*"(,?)$/) { "text\($0.1)" }
         }
         var status = try NodeStatus(from: FillingDecoder(flags: true))
-        // Facts are the only values that the public view omits instead of replacing them.
+        // The public view omits facts, and the remedies of failed pulls, instead of replacing them.
+        status.site?.failedPulls = [FailedPull(name: "a", reason: "b", clients: 7, code: "c")]
         status.activeProblems = [Problem(code: "a", severity: .error, subject: "b", facts: [:], since: 7)]
         status.alarmDetails = status.activeProblems
         #expect(try shape(status.publicView) == shape(status))
