@@ -179,8 +179,11 @@ extension ZoneEviction: EvictionAdvisor {
         // The store passes over a blob that is being read, and evicts the next one instead.
         var busy: Set<Int64> = []
         while true {
-            let nominated = try await duplicates.round.nominate(bytes: excess, limit: EvictionRequest.blobLimit) {
-                !busy.contains($0) && duplicates.standing(of: $0) == .only && duplicates.size(of: $0) <= largest
+            let nominated = try await duplicates.round.nominate(
+                bytes: excess, limit: EvictionRequest.blobLimit
+            ) {
+                !busy.contains($0) && duplicates.standing(of: $0) == .only
+                    && duplicates.size(of: $0) <= largest
             }
             let passedOver = Set(nominated.keys).subtracting(nominated.blobs.map(\.key))
             if passedOver.isEmpty || busy.count >= EvictionRequest.blobLimit {
