@@ -266,6 +266,8 @@ class AllClients(ShopScenario):
         self.hq.stop()
         self.hq.start()
         self.refresh_until(f"test -e /etc/docker/certs.d/{name}/edgenode.crt")
+        # A reload after the move would list the old address, which the profile still has, as that of a peer.
+        wait_until(lambda: re.search("reloaded changed files.*additional.crt", self.first.log), "the node has loaded its certificates")
 
         # A scan is not due.
         self.move(self.first, "192.168.1.78")
