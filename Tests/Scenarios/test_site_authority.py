@@ -166,8 +166,14 @@ class HeadOffice(InventoryScenario):
         root = authority(node)
         lines = [json.loads(line) for line in self.journal.read_text().splitlines()]
         self.restart("".join(json.dumps(line | {"authorities": None, "networks": None}) + "\n" for line in lines).encode())
+        self.hq.command("fleet", "recover")
         self.site("set", "oslo", "--label", "region=north")
-        wait_until(lambda: enrollment(node)["profile"]["site"]["labels"], "the profile arrives")
+
+        def has_arrived():
+            self.hq.command("fleet", "approve", "--all", check=False)
+            return enrollment(node)["profile"]["site"]["labels"]
+
+        wait_until(has_arrived, "the profile arrives")
         node.stop()
         node.start()
         self.assertTrue(is_valid(node, "localhost", root))
@@ -181,8 +187,13 @@ class HeadOffice(InventoryScenario):
 
 
 class Clients(SiteScenario):
-    def apply(self, node, target, status=0, edit=lambda script: script):
-        script = edit(self.expect(node.ask("GET", f"/client-config/{target}"), 200).body.decode())
+    def script(self, node, target):
+        return self.expect(node.ask("GET", f"/client-config/{target}"), 200).body.decode()
+
+    def apply(self, node, target):
+        return self.run_script(self.script(node, target))
+
+    def run_script(self, script, status=0):
         result = subprocess.run(["sh", "-s", self.till], input=script, capture_output=True, text=True, timeout=60, check=False)
         self.assertEqual(result.returncode, status, result.stderr)
         return result.stderr
@@ -199,6 +210,8 @@ class Clients(SiteScenario):
 
         hq = self.head_office(REGISTRY_NAME)
         stolen = self.enrolled_shop("oslo")
+        # A node that has learned of its removal serves no script.
+        scripts = {target: self.script(stolen, target) for target in ("podman", "podman?url=https://10.0.0.1:4890")}
         self.site("remove", "oslo")
         kept = self.enrolled_shop("oslo")
         old, new, office = map(served_authority, (stolen, kept, hq))
@@ -206,7 +219,7 @@ class Clients(SiteScenario):
             self.till = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
             (self.till / "etc/pki/ca-trust/source/anchors").mkdir(parents=True)
             self.apply(hq, "buildkit")
-            self.apply(stolen, "podman?url=https://10.0.0.1:4890", edit=edit)
+            self.run_script(edit(scripts["podman?url=https://10.0.0.1:4890"]))
             (self.till / SYSTEM / "edgenode-byhand.crt").write_text((data(stolen) / "site/tls/ca.crt").read_text())
             others = self.copies(office)
             self.assertIn("earlier CA was replaced", self.apply(kept, "podman?url=https://10.0.0.2:4890"))
@@ -217,7 +230,7 @@ class Clients(SiteScenario):
 
         # The earlier CA goes even if a client that this run does not set up refers to it.
         self.apply(kept, "k3s")
-        self.assertIn("was kept", self.apply(stolen, "podman", 73))
+        self.assertIn("was kept", self.run_script(scripts["podman"], 73))
         self.assertEqual(self.copies(new), [])
         self.apply(kept, "uninstall")
         self.assertEqual(list(self.till.rglob("*.crt")), [])
