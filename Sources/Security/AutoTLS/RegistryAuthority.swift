@@ -3,8 +3,9 @@ import Gossip
 import HTTPFront
 import Support
 
-/// The CA that certifies the names of registries inside dockerd's tunnels (docs/clients.md). Its key is
-/// derived from the site's secret, so the certificate from any node of a site is valid for all of them.
+/// The CA that certifies the names of registries inside dockerd's tunnels (docs/clients.md). A site's CA has a
+/// key that is derived from the site's secret, so the certificate from any node of a site is valid for all of them.
+/// A machine's CA is in its `DockerProxySettings`.
 package struct RegistryAuthority: Sendable {
     /// A registry can have any name or address. Clients limit their trust by where they install the CA.
     private static let constraints = ["0.0.0.0/0", "::/0"].compactMap(NameConstraint.init)
@@ -13,10 +14,19 @@ package struct RegistryAuthority: Sendable {
     /// The key of the registries' certificates.
     private let serverKey: PrivateKey
 
-    /// Loads the CA. Returns nil unless the node is enrolled and has written its files. Blocks.
+    /// Loads the site's CA. Returns nil unless the node is enrolled and has written its files. Blocks.
     package init?(_ directory: TLSDirectory) {
-        guard let text = try? TextFile(directory.registryAuthorityFile).text,
-            let key = try? PrivateKey(pem: text), let authority = Self.parse(text, key: key),
+        guard let text = try? TextFile(directory.registryAuthorityFile).text else { return nil }
+        self.init(pem: text)
+    }
+
+    /// Loads the machine's CA. Returns nil if it is damaged.
+    package init?(_ settings: DockerProxySettings) {
+        self.init(pem: settings.authorityCertificate + settings.authorityKey)
+    }
+
+    private init?(pem text: String) {
+        guard let key = try? PrivateKey(pem: text), let authority = Self.parse(text, key: key),
             let serverKey = try? PrivateKey()
         else { return nil }
         self.authority = authority
@@ -27,9 +37,12 @@ package struct RegistryAuthority: Sendable {
     static func install(in directory: TLSDirectory, secret: ClusterSecret) throws {
         let key = try PrivateKey(seed: secret.keyedHash("edgenode registry CA v1", [], count: 32))
         let text = (try? TextFile(directory.registryAuthorityFile).text) ?? ""
-        let current =
-            try parse(text, key: key) ?? CertificateAuthority(key: key, permitting: constraints)
+        let current = try parse(text, key: key) ?? create(key: key)
         try directory.write(current.certificate.pem + key.pem, to: directory.registryAuthorityFile)
+    }
+
+    static func create(key: PrivateKey) throws(CryptoError) -> CertificateAuthority {
+        try CertificateAuthority(key: key, permitting: constraints)
     }
 
     private static func parse(_ text: String, key: PrivateKey) -> CertificateAuthority? {
