@@ -12,6 +12,7 @@ package final class SiteService: Sendable {
 
     package let environment: Watched<FleetEnvironment>
     package let library: RolloutLibrary
+    package let clientNodes: ClientNodeStore
     private let node: NodeID
     private let records: SiteRecords
     private let agent: SiteAgent
@@ -31,7 +32,10 @@ package final class SiteService: Sendable {
         library = RolloutLibrary(directory: directory, logger: logger)
         agent = SiteAgent(library, records, environment, logger: logger)
         let runs = RunLedger(directory: directory, records: records)
-        reporter = Reporter(library, agent: agent, runs: runs, table: table, environment, logger: logger)
+        clientNodes = ClientNodeStore(directory: directory, clock: initial.clock, logger: logger)
+        reporter = Reporter(
+            library, agent: agent, runs: runs, table: table, clientNodes: clientNodes.table, environment,
+            logger: logger)
         watchRollouts()
     }
 
@@ -67,8 +71,9 @@ package final class SiteService: Sendable {
         var driver = LinkDriver(reporter, host: host)
         async let installing: Void = agent.run()
         async let applying: Void = applySettingsOfRollouts(apply)
+        async let saving: Void = clientNodes.keepSaved()
         await driver.run()
-        _ = await (installing, applying)
+        _ = await (installing, applying, saving)
     }
 
     private func applySettingsOfRollouts(_ apply: @Sendable (SettingsLayer?) async throws -> Void) async {

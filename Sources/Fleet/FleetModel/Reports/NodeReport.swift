@@ -86,7 +86,9 @@ package struct SignedReport: Sendable, Equatable {
 }
 
 extension SignedReport {
-    package init(_ report: NodeReport, key: NodeKey) {
+    package init(_ report: NodeReport, key: NodeKey) { self.init(report, key: key, domain: Self.domain) }
+
+    init(_ report: NodeReport, key: NodeKey, domain: String) {
         let bodyLimit = Self.byteLimit - NodeKey.signatureByteCount
         var body: [UInt8] = []
         for detailLimit in Self.detailLimits {
@@ -99,8 +101,7 @@ extension SignedReport {
             body = Self.encode(shortened, key.id, detailLimit)
             if body.count <= bodyLimit { break }
         }
-        self.init(
-            report: report, node: key.id, bytes: SignedEnvelope.sign(body, with: key, domain: Self.domain))
+        self.init(report: report, node: key.id, bytes: SignedEnvelope.sign(body, with: key, domain: domain))
     }
 
     private static func encode(_ report: NodeReport, _ node: NodeID, _ detailLimit: Int) -> [UInt8] {
@@ -166,12 +167,16 @@ extension SignedReport {
 
     /// Ignores bytes between the known fields and the signature, where later versions can add fields.
     package init(parsing bytes: [UInt8]) throws(WireError) {
+        try self.init(parsing: bytes, domain: Self.domain)
+    }
+
+    init(parsing bytes: [UInt8], domain: String) throws(WireError) {
         let envelope = SignedEnvelope(bytes)
         var reader = WireReader(envelope.body)
         guard bytes.count <= 2 * Self.byteLimit, try reader.read(UInt8.self) == Self.version,
             let node = NodeID(bytes: Array(try reader.readBytes(NodeID.byteCount)))
         else { throw .malformed("not a report of this version") }
-        guard envelope.isSigned(by: node, domain: Self.domain) else {
+        guard envelope.isSigned(by: node, domain: domain) else {
             throw .malformed("the report's signature is invalid")
         }
         func name() throws(WireError) -> String {

@@ -17,6 +17,7 @@ final class Reporter: Sendable {
     let library: RolloutLibrary
     let agent: SiteAgent
     let runs: RunLedger
+    let clientNodes: Watched<ClientNodeTable>
     let environment: Watched<FleetEnvironment>
     let logger: Logger
     private let table: Watched<FleetTable>
@@ -26,7 +27,7 @@ final class Reporter: Sendable {
 
     init(
         _ library: RolloutLibrary, agent: SiteAgent, runs: RunLedger, table: Watched<FleetTable>,
-        _ environment: Watched<FleetEnvironment>, logger: Logger
+        clientNodes: Watched<ClientNodeTable>, _ environment: Watched<FleetEnvironment>, logger: Logger
     ) {
         link = environment.value.node.linkChannel
         key = environment.value.node.key
@@ -38,6 +39,7 @@ final class Reporter: Sendable {
         self.agent = agent
         self.runs = runs
         self.table = table
+        self.clientNodes = clientNodes
         self.environment = environment
         self.logger = logger
     }
