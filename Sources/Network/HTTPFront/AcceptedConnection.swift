@@ -31,6 +31,10 @@ package struct AcceptedConnection: Sendable {
     var connect = ConnectParser()
     /// Set if TLS follows a CONNECT request.
     var tunnel: Tunnel?
+    /// Set if the client has asked for a reserved server name.
+    var reserved: ReservedIdentity?
+    /// The start of the TLS handshake, if the acceptor has read it.
+    var hello: ByteBuffer?
     let descriptor: CInt
     let address: SocketAddress?
     let slot: ConnectionSlot

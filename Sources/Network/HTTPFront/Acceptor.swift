@@ -21,6 +21,10 @@ final class Acceptor {
     /// How long to stop accepting when file descriptors run out. Otherwise the listener would wake its
     /// acceptors in a busy loop.
     private static let pause = TimeAmount.milliseconds(500)
+    /// The first byte of a TLS connection.
+    private static let handshakeRecord: UInt8 = 22
+    /// The number of bytes of a ClientHello that are inspected for a reserved server name.
+    private static let helloPrefix = 512
 
     private let serverContext: HTTPServerContext
     private let listeners: [Listener]
@@ -136,7 +140,7 @@ final class Acceptor {
     /// - Parameter isWatched: Whether the connection is registered with `poll`.
     private func receive(_ arrival: consuming AcceptedConnection, isWatched: Bool) {
         if arrival.transport == .unknown {
-            guard let transport = transport(of: arrival.descriptor) else { return end(arrival) }
+            guard let transport = transport(of: &arrival) else { return end(arrival) }
             if transport == .unknown { return wait(arrival, isWatched: isWatched) }
             arrival.transport = transport
             if transport == .plainByChoice {
@@ -159,6 +163,14 @@ final class Acceptor {
             guard count < 0, errno == EAGAIN || errno == EINTR else { return end(arrival) }
             return wait(arrival, isWatched: isWatched)
         }
+        if received.getInteger(at: received.readerIndex) == Self.handshakeRecord, arrival.served == 0,
+            let identity = received.withUnsafeReadableBytes({ reservedIdentity(for: $0) })
+        {
+            arrival.transport = .tls
+            arrival.reserved = identity
+            arrival.hello = received
+            return handOver(arrival, isWatched: isWatched)
+        }
         _ = arrival.reader.append(received)
         guard arrival.served == 0, let next = answers.give(&arrival) else {
             return handOver(arrival, isWatched: isWatched)
@@ -172,14 +184,23 @@ final class Acceptor {
 
     /// Tells TLS, CONNECT and other HTTP apart by the first bytes, without consuming them. Returns nil if the client
     /// has disconnected.
-    private func transport(of descriptor: CInt) -> AcceptedConnection.Transport? {
-        let handshakeRecord: UInt8 = 22
-        return withUnsafeTemporaryAllocation(of: UInt8.self, capacity: ConnectParser.prefix.count) { bytes in
-            let count = recv(descriptor, bytes.baseAddress, bytes.count, CInt(MSG_PEEK))
+    private func transport(of arrival: inout AcceptedConnection) -> AcceptedConnection.Transport? {
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: Self.helloPrefix) { bytes in
+            let count = recv(arrival.descriptor, bytes.baseAddress, bytes.count, CInt(MSG_PEEK))
             guard count > 0 else { return count < 0 && (errno == EAGAIN || errno == EINTR) ? .unknown : nil }
-            if bytes[0] == handshakeRecord { return .tls }
-            return ConnectParser.prefix.starts(with: bytes[..<count]) ? .connect : .plainByChoice
+            if bytes[0] == Self.handshakeRecord {
+                let hello = UnsafeRawBufferPointer(start: bytes.baseAddress, count: count)
+                arrival.reserved = reservedIdentity(for: hello)
+                return .tls
+            }
+            let start = bytes[..<min(count, ConnectParser.prefix.count)]
+            return ConnectParser.prefix.starts(with: start) ? .connect : .plainByChoice
         }
+    }
+
+    private func reservedIdentity(for hello: UnsafeRawBufferPointer) -> ReservedIdentity? {
+        let identities = serverContext.reservedIdentities.withLock { $0 }
+        return identities.first { $0.isRequested(in: hello) }
     }
 
     /// Reads a CONNECT request. Once it is accepted, the connection continues like any other with TLS.

@@ -68,7 +68,11 @@ final class EventLoops: Sendable {
             .channelOption(.writeBufferWaterMark, value: .init(low: 256 << 10, high: 1 << 20))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    let context = arrival.tunnel?.certificate.context ?? loop.value.tls
+                    let context =
+                        arrival.tunnel?.certificate.context ?? arrival.reserved?.context ?? loop.value.tls
+                    if let hello = arrival.hello {
+                        try channel.pipeline.syncOperations.addHandler(ReceivedBytesHandler(hello))
+                    }
                     let secure = (arrival.transport == .tls ? context : nil).map {
                         NIOSSLServerHandler(context: $0)
                     }

@@ -178,6 +178,11 @@ public final class HTTPServer: Sendable {
     /// Sets the service for CONNECT requests, which only a server with TLS accepts. Nil refuses them all.
     package func replace(tunnels: (any TunnelService)?) { serverContext.tunnels.withLock { $0 = tunnels } }
 
+    /// Sets the certificates for reserved server names. Open connections are not affected.
+    package func replace(reserved identities: [ReservedIdentity]) {
+        serverContext.reservedIdentities.withLock { $0 = identities }
+    }
+
     /// Applies new connection limits. Existing connections stay open.
     public func limitConnections(by limits: HTTPServerLimits) { serverContext.counter.limit(limits) }
 

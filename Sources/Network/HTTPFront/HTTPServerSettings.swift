@@ -61,6 +61,7 @@ package final class HTTPServerContext: Sendable {
     let refusesPlain = Atomic(false)
     let plainClients = PlainClients()
     let tunnels = Mutex<(any TunnelService)?>(nil)
+    let reservedIdentities = Mutex<[ReservedIdentity]>([])
     let rejections = CertificateRejections()
 
     package init(
