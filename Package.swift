@@ -246,7 +246,7 @@ let security: [Target] = [
 ]
 
 let fleet: [Target] = [
-    library("FleetModel", ["Support", "Problems", "Gossip", "Bandwidth", "OCI"]),
+    library("FleetModel", ["Support", "Problems", "Certificates", "Gossip", "Bandwidth", "OCI"]),
     library(
         "FleetPlan", ["Support", "Gossip", "Bandwidth", "Upstream", "NodeConfig", "FleetModel", "Problems"]),
     library("FleetUpgrade", ["Support", "Certificates", "OCI"], compact),
@@ -625,7 +625,7 @@ let testSuites: [Target] = [
     tests(
         "ClientConfigTests",
         [
-            "Access", "ClientConfig", "HTTPFront", "Logging", "NodeConfig", "NodeEnvironment",
+            "Access", "ClientConfig", "FleetModel", "HTTPFront", "Logging", "NodeConfig", "NodeEnvironment",
             "NodeTestSupport", "Support",
         ]),
     tests(

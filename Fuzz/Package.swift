@@ -113,7 +113,7 @@ let package = Package(
             swiftSettings: settings),
         .target(
             name: "FleetModel",
-            dependencies: ["Support", "Problems", "Bandwidth", "Gossip", "OCI"],
+            dependencies: ["Support", "Problems", "Bandwidth", "Certificates", "Gossip", "OCI"],
             swiftSettings: settings),
         .executableTarget(
             name: "FuzzFleet", dependencies: ["FleetModel", "Gossip", "Support"],

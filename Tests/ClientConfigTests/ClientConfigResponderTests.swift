@@ -1,5 +1,6 @@
 import Access
 import ClientConfig
+import FleetModel
 import Foundation
 import HTTPFront
 import Logging

@@ -25,8 +25,21 @@ package struct CertificateAuthority: Sendable {
     /// Creates the CA's certificate. Its name depends only on the key, so it replaces an earlier one of the same key.
     /// - Parameter constraints: must include a DNS name and an address, or the other kind would be unconstrained.
     package init(key: PrivateKey, permitting constraints: [NameConstraint]) throws(CryptoError) {
+        try self.init(key: key, permitting: constraints, namePrefix: Self.namePrefix)
+    }
+
+    /// Creates a CA that can certify one DNS name with its subdomains, and no usable address. Its name differs from
+    /// those that `boringSSLAnchor` recognizes, so the constraint on addresses always applies.
+    package init(key: PrivateKey, onlyFor host: HostName) throws(CryptoError) {
+        let constraints = ["\(host)", "0.0.0.0"].compactMap(NameConstraint.init)
+        try self.init(key: key, permitting: constraints, namePrefix: "edgenode members ")
+    }
+
+    private init(key: PrivateKey, permitting constraints: [NameConstraint], namePrefix: String)
+        throws(CryptoError)
+    {
         let publicKey = try key.publicKey
-        let name = Self.namePrefix + "\(Digest(of: publicKey.der))".suffix(12)
+        let name = namePrefix + "\(Digest(of: publicKey.der))".suffix(12)
         let extensions = [
             (NID_basic_constraints, "critical,CA:TRUE,pathlen:0"),
             (NID_key_usage, "critical,keyCertSign,cRLSign"),

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Certificates
 import ClientConfig
+import FleetModel
 import FoundationEssentials
 import NodeConfig
 import NodeEnvironment

@@ -1,4 +1,5 @@
 import Access
+import FleetModel
 import FoundationEssentials
 import HTTPFront
 import NodeConfig

@@ -1,5 +1,6 @@
 import Access
 import AutoTLS
+import FleetModel
 import GoModule
 import NodeConfig
 import NodeEnvironment

@@ -1,4 +1,5 @@
 import Certificates
+import FleetModel
 import OCI
 import Support
 import Upstream

@@ -1,4 +1,5 @@
 import Access
+import FleetModel
 import HTTPFront
 import OCI
 import RegistryCore

@@ -1,3 +1,4 @@
+import Gossip
 import Support
 
 /// Finds a token in text that has passed through a mail, a chat or a terminal.
@@ -6,11 +7,14 @@ import Support
 /// sequence of fragments. The token is the longest run of fragments that its parser accepts.
 package enum PastedToken {
     /// The prefixes of all kinds of tokens that `edgenode join` takes.
-    package static let prefixes = [SiteToken.prefix, "edgenode-join-v1:", "edgenode-office-"]
+    package static let prefixes = [
+        SiteToken.prefix, "edgenode-join-v1:", "edgenode-office-", "edgenode-client-",
+    ]
 
     /// These limits bound the work for a text that has no valid token.
     private static let byteLimit = 1 << 17
     private static let attemptLimit = 2048
+    private static let checksumSize = 4
 
     /// The bytes of the alphabet in a text, and the offsets at which its fragments end.
     private struct Fragments {
@@ -52,6 +56,24 @@ package enum PastedToken {
             if attempts == attemptLimit { break }
         }
         return nil
+    }
+
+    /// Returns the text of a token whose fields are followed by a checksum.
+    static func checksummedText(of body: [UInt8], prefix: String) -> String {
+        prefix + Base64URL.encode(withChecksum(body))
+    }
+
+    /// Returns the fields of the first such token in `text` whose checksum is right, or nil.
+    static func checksummedBody(in text: String, prefix: String) -> [UInt8]? {
+        parse(text, prefix: prefix) { line -> [UInt8]? in
+            guard let bytes = Base64URL.decode(String(line.dropFirst(prefix.count))) else { return nil }
+            let body = Array(bytes.dropLast(checksumSize))
+            return withChecksum(body) == bytes ? body : nil
+        }
+    }
+
+    private static func withChecksum(_ body: [UInt8]) -> [UInt8] {
+        body + SHA256.hash(body).prefix(checksumSize)
     }
 
     /// Combines the arguments into which a shell has split a token, or a whole command with a token. A fragment would

@@ -6,7 +6,6 @@ package struct SiteToken: Sendable, Equatable {
     package static let prefix = "edgenode-site-"
     package static let secretLength = 32
     private static let version: UInt8 = 1
-    private static let checksumSize = 4
 
     /// The base URL of the head office.
     package var url: String
@@ -23,9 +22,7 @@ package struct SiteToken: Sendable, Equatable {
     /// Accepts a token as it was pasted; see `PastedToken`.
     package init(parsing text: String) throws(CommandFailure) {
         let damaged = CommandFailure(.usage, "the site token is incomplete or mistyped; copy it again")
-        guard let body = PastedToken.parse(text, prefix: Self.prefix, with: Self.verifiedBody) else {
-            throw damaged
-        }
+        guard let body = PastedToken.checksummedBody(in: text, prefix: Self.prefix) else { throw damaged }
         guard body.first == Self.version else {
             throw CommandFailure(.usage, "the site token is from a later release; upgrade this node")
         }
@@ -44,7 +41,7 @@ package struct SiteToken: Sendable, Equatable {
         writer.writeText(url)
         writer.writeBlock(fingerprint?.bytes ?? [])
         writer.writeText(secret)
-        return Self.prefix + Base64URL.encode(Self.withChecksum(writer.bytes))
+        return PastedToken.checksummedText(of: writer.bytes, prefix: Self.prefix)
     }
 
     /// Returns the form in which the head office stores a token's secret or a bearer token.
@@ -77,16 +74,5 @@ package struct SiteToken: Sendable, Equatable {
 
     private static func tag(siteID: String) -> String {
         Base64URL.encode(Array(SHA256.hash(Array("edgenode-site-tag-v1\n\(siteID)".utf8)).prefix(6)))
-    }
-
-    /// Returns the fields of a token on one line, or nil if its checksum is wrong.
-    private static func verifiedBody(of line: String) -> [UInt8]? {
-        guard let bytes = Base64URL.decode(String(line.dropFirst(prefix.count))) else { return nil }
-        let body = Array(bytes.dropLast(checksumSize))
-        return withChecksum(body) == bytes ? body : nil
-    }
-
-    private static func withChecksum(_ body: [UInt8]) -> [UInt8] {
-        body + SHA256.hash(body).prefix(checksumSize)
     }
 }

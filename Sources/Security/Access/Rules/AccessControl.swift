@@ -51,6 +51,8 @@ public struct Admission: Sendable, Equatable {
     public var mayAdminister = false
     /// Whether the client may send an upstream registry's credentials although its connection has no TLS.
     package var maySendPlaintext = false
+    /// Whether `user` is a client node, which has only the rights of a client without a login, and never pushes.
+    package var isClientNode = false
     /// For the node as a whole: the client's groups, claims, networks and certificate names.
     package var labels: [String] = []
     /// Set for a site whose scope covers at most a part of the resource.

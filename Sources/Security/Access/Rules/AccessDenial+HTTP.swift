@@ -74,6 +74,10 @@ extension Admission {
             }
         if isAllowed { return nil }
         if let rejectionReason { return rejectionReason }
+        if isClientNode {
+            return .forbidden(
+                reason: "a client node may not \(deed) \(resource); use a user or token of the site's nodes")
+        }
         if let user { return .forbidden(reason: "\(user) may not \(deed) \(resource): \(remedy)") }
         let needed = "credentials are required to \(deed) \(resource)"
         guard request.mayCarrySecrets else {

@@ -103,6 +103,8 @@ package struct Principal: Hashable, Sendable {
         case client
         /// A node of an enrolled site.
         case site
+        /// A client node, to which the rules apply as to a client without a login at its address.
+        case clientNode = "client node"
     }
 
     let kind: Kind

@@ -1,3 +1,4 @@
+import Gossip
 import HTTPFront
 import Logging
 import OCI
@@ -86,6 +87,11 @@ public final class AccessRules: AccessControl {
     /// Starts accepting the tokens of enrolled sites.
     package func connect(sites logins: any SiteLogins) { authenticator.connect(sites: logins) }
 
+    /// Starts accepting the logins of client nodes.
+    package func connect(clientNodes logins: any ClientNodeLogins) {
+        authenticator.connect(clientNodes: logins)
+    }
+
     /// Lets each enrolled site pull the content of its scope. `grants` is called on the event loop.
     package func connect(grants: @escaping @Sendable (_ site: String) -> SiteGrants) {
         siteGrants.withLock { $0 = GrantSource(grants: grants) }
@@ -117,6 +123,17 @@ public final class AccessRules: AccessControl {
         case .bearer(let token), .basic(_, let token): return authenticator.site(forToken: token)
         case .empty, .unusable: return nil
         }
+    }
+
+    /// Returns the client node whose login a request carries, unless it was removed.
+    package func clientNode(of request: Request) -> (key: NodeID, name: String)? {
+        guard let token = Self.clientNodeToken(of: request) else { return nil }
+        return try? authenticator.clientNode(forToken: token, of: request).get()
+    }
+
+    /// Returns the credential of a request if it has the form of a client node's login. It is not verified.
+    package static func clientNodeToken(of request: Request) -> String? {
+        request.headers["Authorization"].flatMap { ClientCredential(parsing: $0).clientNodeToken }
     }
 
     public var isOpen: Bool {
@@ -283,6 +300,7 @@ public final class AccessRules: AccessControl {
             principal = known
             admission.user = known.description
             admission.role = known.role
+            admission.isClientNode = known.kind == .clientNode
         case .anybody(let foreign, let rejectionReason):
             admission.foreignCredential = foreign
             admission.rejectionReason = rejectionReason
@@ -331,12 +349,16 @@ public final class AccessRules: AccessControl {
 
     private func rights(of principal: Principal?, on resource: AccessResource) -> Authorizer.Rights {
         var rights = authorizer.rights(of: principal, on: resource)
-        if rights.includesPrivate, let principal, principal.kind == .client,
+        if rights.includesPrivate, let principal, principal.kind == .client || principal.kind == .clientNode,
             case .repository(let repository) = resource,
             principal.labels.allSatisfy({ $0.hasPrefix("network:") }),
             loginRequired.withLock({ $0 }).contains(repository.registry)
         {
             rights.includesPrivate = authorizer.rights(of: nil, on: resource).includesPrivate
+        }
+        if principal?.kind == .clientNode {
+            rights.mayPush = false
+            rights.mayDelete = false
         }
         return rights
     }

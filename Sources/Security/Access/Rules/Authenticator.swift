@@ -1,4 +1,5 @@
 import Glibc
+import Gossip
 import HTTPFront
 import Logging
 import Support
@@ -11,6 +12,7 @@ final class Authenticator: Sendable {
     private let users: [String: AccessUser]
     private let tokens: [Digest: AccessToken]
     private let sites = Mutex<(any SiteLogins)?>(nil)
+    private let clientNodes = Mutex<(any ClientNodeLogins)?>(nil)
     private let revoked = Mutex<Set<String>>([])
     private let commandToken: AccessToken?
     private let logins: SessionTokenIssuer
@@ -40,6 +42,21 @@ final class Authenticator: Sendable {
 
     func site(forToken token: String) -> (site: String, node: String)? {
         token.hasPrefix(AccessToken.sitePrefix) ? sites.withLock { $0 }?.site(forToken: token) : nil
+    }
+
+    func connect(clientNodes logins: any ClientNodeLogins) { clientNodes.withLock { $0 = logins } }
+
+    /// Unlike other credentials, the login of a client node is not accepted over plain HTTP from localhost.
+    func clientNode(forToken token: String, of request: Request) -> Result<
+        (key: NodeID, name: String), AccessDenial
+    > {
+        guard request.isSecure else {
+            return .failure(.forbidden(reason: "the login of a client node is accepted only over TLS"))
+        }
+        guard let logins = clientNodes.withLock({ $0 }) else {
+            return .failure(.unauthorized(reason: "this node has no client nodes"))
+        }
+        return logins.clientNode(forToken: token)
     }
 
     /// Returns whether a login is none of this node's, and so may be meant for an upstream.
@@ -96,6 +113,14 @@ final class Authenticator: Sendable {
     func identify(_ request: Request, _ header: String) -> Identification {
         guard request.mayCarrySecrets else { return .unseen(Self.plaintextDenial(request)) }
         let credential = ClientCredential(parsing: header)
+        if let token = credential.clientNodeToken {
+            // A refused client node is not treated as anonymous, so that it notices its removal.
+            switch clientNode(forToken: token, of: request) {
+            case .success(let node):
+                return .known(.known(Principal(kind: .clientNode, name: node.name, role: nil)))
+            case .failure(let denial): return .unseen(denial)
+            }
+        }
         if let external, let identification = Self.identify(credential, by: external) {
             return identification
         }

@@ -14,6 +14,15 @@ enum ClientCredential: Equatable {
     /// Leaves room for a token of 16 KiB that was Base64-encoded twice: as a password, and in a registry session.
     private static let headerLimit = 30 << 10
 
+    /// The token or password, if it has the form of a client node's login.
+    var clientNodeToken: String? {
+        switch self {
+        case .bearer(let token), .basic(_, let token):
+            token.utf8.starts(with: AccessToken.clientNodePrefix.utf8) ? token : nil
+        case .empty, .unusable: nil
+        }
+    }
+
     init(parsing header: String) {
         let parts = header.split(separator: " ", maxSplits: 1, omittingEmptySubsequences: true)
         let value = parts.count == 2 ? parts[1].trimmingPrefix { $0 == " " } : ""

@@ -10,50 +10,7 @@ import Routing
 import Support
 import Upstream
 
-/// The information that clients need about a node besides its address. The node serves it to machines that do
-/// not have its configuration.
-package struct ClientSetupInfo: Codable, Sendable, Equatable {
-    /// A registry name under which images are pulled, and the server that clients fall back to if the node
-    /// fails.
-    package struct Registry: Codable, Sendable, Equatable {
-        package var name: String
-        package var server: String
-    }
-
-    package struct SumDB: Codable, Sendable, Equatable {
-        package var name: String
-        /// The verifier key.
-        package var key: String
-    }
-
-    /// The facts about an enrolled site.
-    package struct Site: Codable, Sendable, Equatable {
-        /// The addresses of the site's other nodes.
-        package var peers: [String]
-        /// The registry names that the nodes' certificates cover.
-        package var registryHosts: [String]
-        /// The ports on which the node serves clients.
-        package var ports: [Int]
-        /// Those of the ports that are open on 127.0.0.1.
-        package var loopbackPorts: [Int]?
-        /// Whether the node has the key of the site's CA, and so can reissue it for any name.
-        package var sharesAuthority: Bool?
-    }
-
-    package var registries: [Registry]
-    /// The registry for image names that do not specify one.
-    package var defaultRegistry: String?
-    /// Patterns of modules that no public checksum database knows.
-    package var privateModules: [String]
-    package var sumDatabases: [SumDB]
-    /// True if the node or a parent hosts images.
-    package var hostsImages: Bool?
-    /// The built-in CA that has issued the node's certificate, as PEM.
-    package var authority: String?
-    package var site: Site?
-    /// The site's `RegistryAuthority`, as PEM. It must never be added to the system's CAs.
-    package var registryAuthority: String?
-
+extension ClientSetupInfo {
     /// Returns a node's URL, followed by those of the site's other nodes, which are assumed to use the same port.
     /// - Parameter isLocal: whether the client is on the node's machine. It then uses loopback, which outlasts a change
     ///   of the machine's address.

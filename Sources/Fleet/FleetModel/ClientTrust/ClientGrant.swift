@@ -1,0 +1,15 @@
+import Gossip
+
+/// The permission to enroll client nodes that a client token carries. Times are seconds since 1970.
+package struct ClientGrant: Sendable, Equatable {
+    /// The ID by which the token is listed and revoked.
+    package var id: InvitationSerial
+    package var issued: Int64
+    package var expires: Int64
+
+    package init(id: InvitationSerial = .random(), issued: Int64, expires: Int64) {
+        self.id = id
+        self.issued = issued
+        self.expires = expires
+    }
+}

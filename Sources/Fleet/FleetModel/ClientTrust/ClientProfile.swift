@@ -1,0 +1,71 @@
+import Support
+
+/// The facts that a client node learns from a member. Its own login is the only secret among them.
+package struct ClientProfile: Codable, Sendable, Equatable {
+    package struct Member: Codable, Sendable, Equatable {
+        package var key: String
+        package var name: String?
+        /// The member's client listener as `host:port`. Nil if the sender does not know it, as for a member that has been
+        /// off since the sender started, or that cannot serve client nodes.
+        package var address: String?
+
+        package init(key: String, name: String? = nil, address: String? = nil) {
+            self.key = key
+            self.name = name
+            self.address = address
+        }
+    }
+
+    package static let path = "/api/v1/clients/self"
+    /// The status of the response to a client node that was removed.
+    package static let removedStatus = 410
+    /// The status with which a member that was itself removed answers every request of a client node.
+    package static let memberRemovedStatus = 503
+
+    /// See `ClientToken.site`.
+    package var site: String
+    package var labels: [String] = []
+    /// The site's IANA time zone.
+    package var timeZone: String?
+    /// Whether the members are the nodes of an enrolled site, which decides the commands that remedies name.
+    package var isEnrolledSite = false
+    /// The tag, the certificate and the login change together when the cluster's keys are rotated.
+    package var tag: ClientTag
+    /// The CA of the members' certificates for `tag.serverName`, as PEM.
+    package var certificate: String
+    /// The node's bearer token.
+    package var login: String
+    /// The key of the member that has sent this profile.
+    package var sender: String
+    /// Sorted by key, including the sender.
+    package var members: [Member] = []
+    /// The former members, which still have the secret. An address is the last known one, and no member has it now.
+    package var removedMembers: [Member] = []
+    /// The keys whose rollouts the members accept.
+    package var signers: [String] = []
+    /// The site's settings that apply to a client node, in the order of rising precedence. No layer is empty.
+    package var settings: [SettingsLayer] = []
+    /// The registries and modules that this client node may use.
+    package var setup: ClientSetupInfo
+
+    package init(
+        site: String, tag: ClientTag, certificate: String, login: String, sender: String,
+        setup: ClientSetupInfo
+    ) {
+        self.site = site
+        self.tag = tag
+        self.certificate = certificate
+        self.login = login
+        self.sender = sender
+        self.setup = setup
+    }
+
+    /// 16 bytes that change whenever the profile does, apart from the sender and its copy of the certificate.
+    package var hash: [UInt8] {
+        var hashed = self
+        hashed.certificate = ""
+        hashed.login = ""
+        hashed.sender = ""
+        return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))
+    }
+}
