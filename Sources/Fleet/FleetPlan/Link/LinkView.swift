@@ -11,6 +11,8 @@ package struct LinkView: Sendable {
     package var hasParents = false
     /// Whether the node has joined a site, even if its enrollment is corrupt.
     package var isEnrolled = false
+    /// Whether the only uplink is whichever of the site's nodes answers.
+    package var isClientNode = false
     /// Nil unless the node has a valid enrollment.
     package var profile: ProfileView?
     package var settings = SettingsView()

@@ -50,7 +50,9 @@ struct PollPlan: Sendable {
     /// Returns nil without a ticket.
     mutating func start(lasting duration: Duration, _ step: LinkStep) -> Poll? {
         guard let known = next.take() else { return nil }
-        let timing = tuner.timing(lasting: duration, isMetered: step.view.isMetered, at: step.now)
+        let view = step.view
+        let timing = tuner.timing(
+            lasting: duration, isMetered: view.isMetered, isLocal: view.isClientNode, at: step.now)
         return Poll(timing: timing, needsHeaders: needsHeaders, known: known, start: step.now)
     }
 

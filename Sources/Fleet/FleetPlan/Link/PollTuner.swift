@@ -16,6 +16,8 @@ package struct PollTuner: Sendable {
     /// Many load balancers close a request after 60 seconds of silence.
     private static let usualSilence = Duration.seconds(55)
     private static let meteredSilence = Duration.seconds(275)
+    /// A heartbeat costs nothing on the site's own network, and a missing one starts the failover.
+    private static let localSilence = Duration.seconds(5)
     /// How long a limit applies before the cheapest poll is tried again.
     private static let memory = Duration.seconds(86_400)
 
@@ -32,9 +34,11 @@ package struct PollTuner: Sendable {
     /// The longest poll. The parent shows a node as offline after four intervals, which leaves time to reconnect.
     package static func longestPoll(interval: Duration) -> Duration { interval * 11 / 3 }
 
-    package mutating func timing(lasting duration: Duration, isMetered: Bool, at now: ContinuousClock.Instant)
-        -> PollRequest.Timing
-    {
+    /// - Parameter isLocal: whether the parent is one of the site's own nodes.
+    package mutating func timing(
+        lasting duration: Duration, isMetered: Bool, isLocal: Bool = false, at now: ContinuousClock.Instant
+    ) -> PollRequest.Timing {
+        if isLocal { return PollRequest.Timing(lasting: duration, silence: Self.localSilence) }
         if let learned, now - learned > Self.memory { self = PollTuner() }
         let usual = isMetered ? Self.meteredSilence : Self.usualSilence
         let silence = min(usual, silenceLimit ?? usual)

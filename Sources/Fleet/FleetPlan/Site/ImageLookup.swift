@@ -66,6 +66,12 @@ package struct ImageLookup {
         return other.targets(site) ? .deferred(other) : .untargeted(other)
     }
 
+    /// Like `match(list:installed:site:)`, on the node that has signed the rollout and offers `active` to client nodes.
+    package func match(published list: Rollout, active: Rollout?, site: SiteIdentity) -> Match {
+        let installed = active.map { InstalledRollout(activating: $0, isNewest: true, after: nil) }
+        return match(list: list, installed: installed, site: site)
+    }
+
     /// Returns the first match of each wanted image, or nil if one has none.
     private func find(in images: [Rollout.Image]) -> [Rollout.Image]? {
         var found: [Rollout.Image] = []

@@ -13,6 +13,8 @@ package struct InstalledRollout: Codable, Sendable, Equatable {
     /// The images that were active before, the latest first, so that a pod of an old revision can still start.
     /// Nil if there are none.
     private var formerImages: [Rollout.Image]?
+    /// When an operator last began or ended a rollback on this node. Nil once a newer revision is active.
+    private var lastRollback: SiteRelease.Order?
 
     init(activating revision: Rollout, isNewest: Bool, after last: InstalledRollout?) {
         active = revision
@@ -21,6 +23,17 @@ package struct InstalledRollout: Codable, Sendable, Equatable {
         var seen = Set(revision.content.images)
         let former = (last?.imagesByRecency ?? []).filter { seen.insert($0).inserted }
         formerImages = former.isEmpty ? nil : Array(former.prefix(Rollout.imageLimit))
+        lastRollback = last?.lastRollback.flatMap { $0.newest >= revision.id ? $0 : nil }
+    }
+
+    /// The place of the active revision among the decisions of the site's nodes.
+    var order: SiteRelease.Order { lastRollback ?? SiteRelease.Order(newest: active.id) }
+
+    /// Notes that `rollBack` has changed the record, so that client nodes follow it.
+    /// - Parameter time: in seconds since 1970.
+    package mutating func noteRollback(from newest: Rollout, at time: Int64) {
+        let later = max(time, (lastRollback?.time ?? 0) + 1)
+        lastRollback = SiteRelease.Order(newest: max(newest.id, order.newest), time: later)
     }
 
     /// The distributed settings that are in effect.

@@ -27,6 +27,9 @@ package struct FleetClock: Sendable {
     /// In seconds. It changes only when this machine's clock is set.
     package var offset: Int64 { seconds - (now - created).components.seconds }
 
+    /// Since 1970, by the head office's clock if this machine's differs from it.
+    var agreedSeconds: Int64 { windows.value.correction(of: seconds, at: now) ?? seconds }
+
     /// The time for replies. A corrected time is not passed on, because nodes that report to each other would keep it forever.
     package var undisputedTime: Int64? {
         windows.value.correction(of: seconds, at: now) == nil ? seconds : nil

@@ -120,6 +120,7 @@ actor SiteAgent {
     /// Repeating the call changes nothing.
     /// - Parameter revision: the revision to return to. It may be a withdrawn one. The newest one ends the rollback.
     func rollBack(_ name: String, to revision: Int?) async throws -> LocalRollback {
+        let time = environment.value.clock.agreedSeconds
         let change = try await restart(name) { [records, library] in
             guard let before = records.records.value[name], let newest = library.lists.value[name]?.rollout
             else {
@@ -127,6 +128,7 @@ actor SiteAgent {
             }
             var record = before
             try record.rollBack(from: newest, to: revision)
+            if record != before { record.noteRollback(from: newest, at: time) }
             try await records.set(record, for: name)
             let undo =
                 "to undo the rollback, run: edgenode rollout rollback \(name) --revision \(newest.revision)"

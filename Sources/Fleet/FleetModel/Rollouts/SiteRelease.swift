@@ -1,0 +1,79 @@
+import Support
+
+/// The state of one rollout at one of the site's nodes, as that node tells a client node (Sources/Gossip/wire-formats.md).
+package struct SiteRelease: Codable, Sendable, Equatable {
+    /// A revision with what its program needs.
+    package struct Revision: Codable, Sendable, Equatable {
+        package var id: UInt64
+        package var number: Int
+        package var images: [Rollout.Image]
+
+        package init(_ rollout: Rollout) {
+            id = rollout.id
+            number = rollout.revision
+            images = rollout.content.images
+        }
+    }
+
+    /// Orders the decisions of all nodes of a site. A newer revision follows an older one, and an operator's rollback at
+    /// the site follows the revision that it rejects.
+    package struct Order: Codable, Sendable, Hashable, Comparable {
+        /// The `id` of the newest revision that the decision takes into account.
+        package var newest: UInt64
+        /// When an operator made the decision, in seconds since 1970; 0 if the node followed the head office.
+        package var time: Int64
+
+        package init(newest: UInt64, time: Int64 = 0) {
+            self.newest = newest
+            self.time = time
+        }
+
+        package static func < (a: Self, b: Self) -> Bool { (a.newest, a.time) < (b.newest, b.time) }
+    }
+
+    /// Which revision is active.
+    package struct Decision: Codable, Sendable, Equatable {
+        package var order: Order
+        /// Nil if the rollout was removed.
+        package var active: Revision?
+
+        package init(_ order: Order, active: Revision?) {
+            self.order = order
+            self.active = active
+        }
+
+        /// An operator can end a rollback before the node has the newest revision, which then follows in the same order.
+        package func follows(_ other: Decision) -> Bool {
+            guard order == other.order else { return order > other.order }
+            return active?.id ?? 0 > other.active?.id ?? 0
+        }
+    }
+
+    package static let byteLimit = 1 << 20
+
+    /// Nil until the node has a revision that the client node can pull.
+    package var decision: Decision?
+    /// Why the newest revision is not the active one, as words that follow "waiting". It names no content.
+    package var obstacle: String?
+    /// True if the client node may not pull the content.
+    package var denied: Bool?
+
+    package init(decision: Decision? = nil, obstacle: String? = nil) {
+        self.decision = decision
+        self.obstacle = obstacle
+    }
+
+    package init(parsing bytes: [UInt8]) throws {
+        self = try JSONLimits(lists: ["images": Rollout.imageLimit]).decode(Self.self, from: bytes)
+        obstacle = obstacle?.shortened(toBytes: RolloutProgress.detailLimit)
+        guard let active = decision?.active else { return }
+        guard (1...1 << 31).contains(active.number), active.id <= 1 << 53,
+            active.images.allSatisfy({ $0.reference != nil })
+        else { throw WireError.malformed("the active revision is invalid") }
+    }
+
+    /// Returns the number by which a reply offers an encoded release.
+    package static func version(of encoded: [UInt8]) -> UInt64 {
+        SHA256.hash(encoded).prefix(6).reduce(0) { $0 << 8 | UInt64($1) }
+    }
+}
