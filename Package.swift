@@ -346,6 +346,8 @@ let node: [Target] = [
         ], compact),
     library(
         "ContainerdConfig", ["Support", "Upstream", "Access", "Logging", "NodeConfig", "Problems"], compact),
+    library(
+        "ClientProxy", ["Support", "CLinux", "HTTPFront", "Upstream", "NodeConfig", "NIOCore"], compact),
     library("NodeLogging", ["Support", "Problems", "PullThrough", "NodeConfig", "Logging"]),
     library(
         "NodeCluster",
@@ -406,6 +408,7 @@ let topLevel: [Target] = [
             "HeadOfficeChart",
             "HeadOfficeSetup",
             "SiteClients", "FetchPlanning",
+            "ClientProxy",
             "ContainerdConfig", "ContentAdmin", "FleetModel", "FleetHeadOffice", "Workloads", "Support",
             "Holds", "Prefetch", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
             "NodeEnvironment",
@@ -621,6 +624,7 @@ let testSuites: [Target] = [
         ["NodeConfig", "NodeEnvironment", "NodeTestSupport", "OCI", "Support", "Upstream"]),
     tests("NodeLoggingTests", ["Logging", "NodeLogging", "NodeTestSupport", "PullThrough"]),
     tests("ProblemsTests", ["Problems", "ProblemTestSupport", "Logging"]),
+    tests("ClientProxyTests", ["ClientProxy"]),
     tests("ContainerdConfigTests", ["ContainerdConfig"]),
     tests(
         "ClientConfigTests",

@@ -2,8 +2,8 @@ import Support
 
 /// Reads the head of a CONNECT request (RFC 9110 section 9.3.6), and no byte of the tunnel that follows it.
 /// The header lines are ignored.
-struct ConnectParser: Sendable {
-    enum Outcome: Equatable {
+package struct ConnectParser: Sendable {
+    package enum Outcome: Equatable {
         case incomplete
         case malformed
         /// `host:port` in lower case.
@@ -16,9 +16,11 @@ struct ConnectParser: Sendable {
 
     private var head: [UInt8] = []
 
+    package init() {}
+
     /// Appends bytes up to the end of the head.
     /// - Returns: The state of the head, and how many of the bytes belong to it.
-    mutating func append(_ bytes: some Sequence<UInt8>) -> (outcome: Outcome, consumed: Int) {
+    package mutating func append(_ bytes: some Sequence<UInt8>) -> (outcome: Outcome, consumed: Int) {
         var consumed = 0
         for byte in bytes {
             head.append(byte)

@@ -18,11 +18,15 @@ package struct SystemHostResolver: HostResolver {
     }
 
     /// Blocks until the name servers respond. Returns an empty array if the lookup fails.
-    package static func lookUp(_ host: String) -> [NetworkAddress] {
+    package static func lookUp(_ host: String) -> [NetworkAddress] { resolve(host).addresses }
+
+    /// Like `lookUp`, but also returns the result of getaddrinfo(3).
+    package static func resolve(_ host: String) -> (addresses: [NetworkAddress], status: Int32) {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, nil, &hints, &list) == 0 else { return [] }
+        let status = getaddrinfo(host, nil, &hints, &list)
+        guard status == 0 else { return ([], status) }
         defer { freeaddrinfo(list) }
         var addresses: [NetworkAddress] = []
         var entry = list
@@ -43,6 +47,6 @@ package struct SystemHostResolver: HostResolver {
             }
             if let parsed = NetworkAddress(bytes: bytes) { addresses.append(parsed) }
         }
-        return addresses
+        return (addresses, status)
     }
 }

@@ -6,7 +6,7 @@ public enum UpstreamCredential: Sendable, Hashable {
     case bearer(token: String)
 
     /// The value of the `Authorization` header.
-    var authorization: String {
+    package var authorization: String {
         switch self {
         case .basic(let user, let password): "Basic " + Base64.encode(Array("\(user):\(password)".utf8))
         case .bearer(let token): "Bearer \(token)"
