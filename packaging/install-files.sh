@@ -33,11 +33,11 @@ completions fish fish/vendor_completions.d/edgenode.fish
 # Elsewhere systemd does not look for services.
 case $prefix in /usr | /usr/local) ;; *) exit 0 ;; esac
 install -d "$target/lib/systemd/system" "$target/lib/sysusers.d"
-for unit in edgenode.service edgenode-run@.service; do
-    sed "s|/usr/bin/edgenode|$prefix/bin/edgenode|" "$here/$unit" >"$target/lib/systemd/system/$unit"
+for unit in "$here"/*.{service,socket,path}; do
+    sed "s|/usr/bin/edgenode|$prefix/bin/edgenode|" "$unit" >"$target/lib/systemd/system/${unit##*/}"
 done
 # Debian's ISA-L for arm64 has text relocations, so the loader must make its code writable for a moment.
-[ "$architecture" != arm64 ] || sed -i '/^MemoryDenyWriteExecute=/d' "$target/lib/systemd/system/edgenode.service"
+[ "$architecture" != arm64 ] || sed -i '/^MemoryDenyWriteExecute=/d' "$target"/lib/systemd/system/edgenode{,-proxy,-hosts}.service
 install -m 644 "$here/edgenode.sysusers" "$target/lib/sysusers.d/edgenode.conf"
 if [ "$prefix" = /usr ]; then
     install -D -m 755 "$here/upgrade.sh" "$target/lib/edgenode/upgrade"

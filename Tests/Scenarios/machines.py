@@ -101,13 +101,15 @@ class Machine:
             machine.run(f"ip address add {machine.address}/24 dev eth0 && ip link set eth0 up")
 
     def install_program(self):
-        """Installs the program and its service as the package does. The program's directory must be shared."""
-        self.put("edgenode.service", (ROOT / "packaging/edgenode.service").read_bytes())
+        """Installs the program and its units as the package does. The program's directory must be shared."""
+        units = [path for path in (ROOT / "packaging").glob("edgenode*") if path.suffix in (".service", ".socket", ".path")]
+        for unit in units:
+            self.put(unit.name, unit.read_bytes())
         self.run(f"""
             touch /usr/bin/edgenode && mount --bind {Path(PROGRAM).resolve()} /usr/bin/edgenode
             useradd --system --home-dir /var/lib/edgenode edgenode && install -d -m 700 -o edgenode -g edgenode /var/lib/edgenode
             mkdir -p /etc/edgenode/conf.d && touch /etc/edgenode/cluster.toml
-            cp edgenode.service /lib/systemd/system && systemctl daemon-reload""")
+            cp {" ".join(unit.name for unit in units)} /lib/systemd/system && systemctl daemon-reload""")
 
     def put(self, name, content):
         Path(f"/proc/{self.pid}/root/tmp/{name}").write_bytes(content)

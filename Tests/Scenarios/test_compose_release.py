@@ -15,7 +15,7 @@ HOST = "edge.corp.example:4890"
 # Mounts the program, because a package of a debug build takes long to create.
 INSTALL = f"""
 touch /usr/bin/edgenode && mount --bind {PROGRAM} /usr/bin/edgenode
-cp {ROOT}/packaging/*.service /lib/systemd/system/
+cp {ROOT}/packaging/*.service {ROOT}/packaging/*.socket {ROOT}/packaging/*.path /lib/systemd/system/
 cp {ROOT}/packaging/edgenode.sysusers /usr/lib/sysusers.d/edgenode.conf
 install -D -m 644 {ROOT}/packaging/cluster.toml /usr/share/edgenode/cluster.toml
 {ROOT}/packaging/debian/postinst configure ""

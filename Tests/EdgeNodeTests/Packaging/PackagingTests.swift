@@ -81,6 +81,7 @@ struct PackagingTests {
         for file in [
             "usr/bin/edgenode", "usr/lib/systemd/system/edgenode.service", "usr/lib/sysusers.d/edgenode.conf",
             "usr/lib/systemd/system/edgenode-run@.service", "usr/lib/edgenode/upgrade",
+            "usr/lib/systemd/system/edgenode-proxy.socket", "usr/lib/systemd/system/edgenode-clients.path",
             "usr/share/edgenode/cluster.toml", "usr/share/man/man1/edgenode.1.gz",
             "usr/share/bash-completion/completions/edgenode", "usr/share/zsh/vendor-completions/_edgenode",
             "usr/share/fish/vendor_completions.d/edgenode.fish",
