@@ -10,7 +10,7 @@ struct DockerPort: Sendable {
     /// Who may use the port. Another user would reach any host past the firewall's rules for that user.
     enum Caller {
         case root
-        /// The node passes on the requests that it cannot serve. It may reach only the tunneled registries.
+        /// The node passes on the requests that it cannot serve. They never go back to it.
         case node
     }
 
@@ -44,9 +44,6 @@ struct DockerPort: Sendable {
         }
         guard let target = Self.target(ofRequest: head) else {
             return refuse("405 Only CONNECT is supported")
-        }
-        guard caller == .root || settings?.tunnel(to: target) != nil else {
-            return refuse("403 This proxy serves only dockerd")
         }
         do throws(StreamSocket.Failure) {
             if caller == .root, let settings, isTunneled(target, settings),
