@@ -37,7 +37,8 @@ class ZoneScenario(ClusterScenario):
             return node
 
         self.node = node
-        nodes = self.cluster(len(capacities), f"copies = {copies}\n{self.registry.table('r.test')}{tables}")
+        # Without `zone_order`, a node on a busy machine would rightly prefer this registry on loopback to its neighbors.
+        nodes = self.cluster(len(capacities), f"copies = {copies}\nzone_order = ['default']\n{self.registry.table('r.test')}{tables}")
 
         def is_measured(survival):
             return survival["nodes"] == len(nodes) and not survival["unknown"]

@@ -25,6 +25,7 @@ public final class Ingest: Sendable {
     let hashing: SerialQueue
     /// Serializes saving and discarding the partial.
     let keeping: SerialQueue
+    private let runningWrites = Atomic(0)
 
     /// The maximum size of an in-memory ingest, regardless of the small object limit. Using a file, with its
     /// thread switches, would take a third of the CPU time of storing a small body.
@@ -99,6 +100,9 @@ public final class Ingest: Sendable {
         try? setSize(size)
     }
 
+    /// Whether a write is in progress, or waits for space or for the hashing.
+    package var isWriting: Bool { runningWrites.load(ordering: .relaxed) > 0 }
+
     /// Writes `bytes` at `offset` on the store's threads, skipping bytes that are already present.
     ///
     /// Returns once the bytes are readable and hashing is not too far behind.
@@ -108,6 +112,8 @@ public final class Ingest: Sendable {
     public func write(_ bytes: some ByteSource, at offset: Int64) async throws {
         let range = offset..<offset + Int64(bytes.count)
         guard !range.isEmpty else { return }
+        runningWrites.wrappingAdd(1, ordering: .relaxed)
+        defer { runningWrites.wrappingSubtract(1, ordering: .relaxed) }
         do throws(StoreError) { try await blobWriter.space.reserve(range.length) } catch {
             refuse(error)
             throw error

@@ -17,17 +17,24 @@ package struct TransferPace: Sendable {
     /// The times at which the transfer had grown, each with its length.
     private var steps: [(at: GossipTime, bytes: Int64)] = []
     private var last: (at: GossipTime, bytes: Int64)?
+    /// The first of the latest observations in a row at which the store was writing.
+    private var writingSince: GossipTime?
 
     package init(from source: SourceEstimate) {
         leastSpan =
             source.kind == .neighbor ? .seconds(1) : max(.milliseconds(200), (source.roundTrip ?? .zero) * 3)
     }
 
-    /// - Parameter bytes: the bytes received so far.
-    package mutating func observe(_ bytes: Int64, now: GossipTime) {
+    /// - Parameters:
+    ///   - bytes: the bytes received so far.
+    ///   - isWriting: whether this node's store is busy with received bytes. A slow disk or an eviction says nothing
+    ///     about the source, and would delay any other source as well.
+    package mutating func observe(_ bytes: Int64, isWriting: Bool = false, now: GossipTime) {
         defer { last = (now, bytes) }
+        writingSince = isWriting ? writingSince ?? now : nil
         guard let last else { return }
-        if now - last.at > Self.longestPause { steps = [] }
+        let waitsForStore = writingSince.map { now - $0 > Self.longestPause } ?? false
+        if waitsForStore || now - last.at > Self.longestPause { steps = [] }
         guard bytes > last.bytes, bytes >= (steps.last?.bytes ?? 0) + Self.smallestStep else { return }
         steps.append((now, bytes))
         while steps.count > 3, now - steps[1].at > max(Self.memory, leastSpan) { steps.removeFirst() }

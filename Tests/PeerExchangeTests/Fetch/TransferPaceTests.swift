@@ -20,6 +20,17 @@ import Testing
     /// Parts of 16 KiB at 1 Mbit/s, after a burst of six.
     private func slow(_ time: Int) -> Int { time == 0 ? 0 : (6 + time / 131) * 16_384 }
 
+    @Test(arguments: [true, false]) func waitingForOwnStoreIsNotSlowness(isStoreSlow: Bool) {
+        var pace = TransferPace(from: SourceEstimate(.server("peer"), .neighbor, roundTrip: .milliseconds(1)))
+        var hasRate = false
+        for time in stride(from: 0, to: 6000, by: 100) {
+            let pieces = Int64(time / 800)
+            pace.observe(pieces << 20, isWriting: isStoreSlow, now: GossipTime() + .milliseconds(time))
+            hasRate = hasRate || pace.rate != nil
+        }
+        #expect(hasRate == !isStoreSlow)
+    }
+
     @Test func lateRestOfFirstRequestsShowsSlowLink() throws {
         let found = try #require(firstRate { $0 < 125 ? 0 : 16_384 })
         #expect(found.at == 325 && found.rate < 125_000)

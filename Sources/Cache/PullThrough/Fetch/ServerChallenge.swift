@@ -1,3 +1,4 @@
+import ChunkStore
 import FetchPlanning
 import Gossip
 import PeerExchange
@@ -39,7 +40,7 @@ struct ServerChallenge: Sendable {
 
     /// Returns true when a server has outpaced the peers, and false when the task is canceled.
     /// - Parameter received: returns the bytes that the download has.
-    func wait(received: () -> Int64) async -> Bool {
+    func wait(for ingest: Ingest, received: () -> Int64) async -> Bool {
         download.coordinator.challenges.wrappingAdd(1, ordering: .relaxed)
         defer { download.coordinator.challenges.wrappingSubtract(1, ordering: .relaxed) }
         let start = ContinuousClock.now
@@ -49,7 +50,7 @@ struct ServerChallenge: Sendable {
         let (initial, lag) = (following?.sharesLinks == true ? 0 : received(), following?.lag ?? 0)
         repeat {
             let bytes = received()
-            pace.observe(bytes, now: meter.now)
+            pace.observe(bytes, isWriting: ingest.isWriting, now: meter.now)
             // A followed zone sends a piece at a time, and nothing before its first, so only the average is known.
             let elapsed = max((.now - start) / .seconds(1), 0.001)
             // The connections of several nodes need time to divide their link.

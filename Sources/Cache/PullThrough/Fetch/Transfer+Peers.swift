@@ -100,7 +100,7 @@ extension Transfer {
         defer { superseded?.cancel() }
         let challenge = ServerChallenge(to: nodes, in: download).map { challenge in
             Task {
-                let isOutpaced = await challenge.wait(received: received)
+                let isOutpaced = await challenge.wait(for: ingest, received: received)
                 if isOutpaced { running.cancel() }
                 return isOutpaced
             }
