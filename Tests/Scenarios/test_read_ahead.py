@@ -1,4 +1,4 @@
-"""A node fetches small module files and layers before a client requests them, and nothing that it must not."""
+"""A node fetches small module files before a client requests them, and nothing that it must not."""
 
 import base64
 import json
@@ -335,60 +335,16 @@ class Parents(SiteScenario, ClusterScenario):
 
 
 class Layers(Scenario):
-    def start(self, more="", **fields):
-        self.layers = [os.urandom(size) for size in (1000, 1000, 1000, 100_000, 5 << 20, 100_000)]
-        kind = "application/vnd.oci.image.layer.v1.tar"
-        image = Image("app", layers=[descriptor(layer, kind) for layer in self.layers], **fields)
-        image.blobs |= {digest_of(layer): layer for layer in self.layers}
-        self.registry = self.serve(Registry())
-        self.registry.add("app", "1", image)
-        self.cache = self.node(self.registry.table("registry.test") + more)
-        self.expect(self.cache.ask("GET", "/v2/registry.test/app/manifests/1"), 200)
-
-    def pull(self, *numbers, headers=None):
-        for number in numbers:
-            reply = self.cache.ask("GET", f"/v2/registry.test/app/blobs/{digest_of(self.layers[number])}", headers=headers)
-            self.assertTrue(self.expect(reply, 200, 206).body == self.layers[number], number)
-
-    def downloads(self):
-        paths = [path for method, path, _ in self.registry.requests if method == "GET"]
-        return [number for number, layer in enumerate(self.layers) for path in paths if digest_of(layer) in path]
-
-    def test_small_layers_above_two_requested_ones_are_fetched_once(self):
-        self.start()
-        self.pull(1)
-        settle(self.cache)
-        self.assertEqual(self.downloads(), [1])
-        self.pull(2)
-        wait_until(lambda: metric(self.cache, "read_ahead_bytes_total") == 200_000, "two layers are read ahead")
-        self.assertEqual((self.downloads(), metric(self.cache, "read_ahead_used_bytes_total")), ([1, 2, 3, 5], 0))
-        self.pull(3, 4, 5)
-        self.assertEqual((self.downloads(), metric(self.cache, "read_ahead_used_bytes_total")), ([1, 2, 3, 4, 5], 200_000))
-
-    def test_a_client_joins_a_download_in_progress(self):
-        self.start()
-        release = threading.Event()
-        self.addCleanup(release.set)
-        self.registry.hook = lambda request: digest_of(self.layers[3]) in request.path and not release.wait(60)
-        self.pull(0, 1)
-        wait_until(lambda: 3 in self.downloads(), "the layer is read ahead")
-        threading.Timer(0.5, release.set).start()
-        self.pull(3)
-        self.assertEqual(self.downloads().count(3), 1)
-
-    def assert_nothing_is_read_ahead(self, headers=None):
-        self.pull(0, 1, headers=headers)
-        settle(self.cache)
-        self.assertEqual(set(self.downloads()), {0, 1})
-
-    def test_not_on_a_metered_link(self):
-        self.start("[bandwidth]\nmetered = true\n")
-        self.assert_nothing_is_read_ahead()
-
-    def test_not_for_a_client_that_requests_ranges(self):
-        self.start()
-        self.assert_nothing_is_read_ahead({"Range": "bytes=0-999"})
-
-    def test_not_for_an_artifact(self):
-        self.start(config=descriptor(b"{}", "application/vnd.oci.empty.v1+json"))
-        self.assert_nothing_is_read_ahead()
+    def test_only_requested_layers_are_fetched(self):
+        layers = [os.urandom(1000) for _ in range(8)]
+        image = Image("app", layers=[descriptor(layer, "application/vnd.oci.image.layer.v1.tar") for layer in layers])
+        image.blobs |= {digest_of(layer): layer for layer in layers}
+        registry = self.serve(Registry())
+        registry.add("app", "1", image)
+        node = self.node(registry.table("registry.test"))
+        self.expect(node.ask("GET", "/v2/registry.test/app/manifests/1"), 200)
+        for layer in layers[:3]:
+            self.expect(node.ask("GET", f"/v2/registry.test/app/blobs/{digest_of(layer)}"), 200)
+        settle(node)
+        paths = [path for method, path, _ in registry.requests if method == "GET"]
+        self.assertEqual([layer for layer in layers for path in paths if digest_of(layer) in path], layers[:3])

@@ -56,7 +56,6 @@ struct RegistryComponents: Sendable {
         }
         settings.missFor = configuration.registry.missFor
         settings.missForAtLeast = NodeConfiguration.shortestMiss
-        settings.readsAhead = !configuration.bandwidth.isMetered
         settings.fillLimit = configuration.registry.fillLimit
         settings.pushCredentials = DataDirectory(configuration.node.dataDirectory).pushCredentials
         settings.loginRegistries = configuration.loginRegistries(

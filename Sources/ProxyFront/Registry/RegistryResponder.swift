@@ -28,7 +28,6 @@ public final class RegistryResponder: Responder {
     let lookup: ImageLookup
     let copies: ImageCopies
     private let attestations: AttestationReferrers
-    private let readAhead: LayerReadAhead?
     private let catalog: CatalogEndpoint
     private let deltas: DeltaEndpoint?
     /// Handles the registries that accept pushes. Nil if there are none.
@@ -103,7 +102,6 @@ public final class RegistryResponder: Responder {
             hosted: hosted, audit: audit, failures: failures)
         copies = ImageCopies(directory: directory, policy: policy, manifestStore: manifestStore)
         attestations = AttestationReferrers(lookup: lookup, manifestStore: manifestStore)
-        readAhead = settings.readsAhead ? LayerReadAhead(lookup: lookup, coordinator: coordinator) : nil
         deltas = hosting.deltas.map { [lookup] in
             DeltaEndpoint(sender: $0.sender, store: coordinator.store, lookup: lookup)
         }
@@ -361,10 +359,7 @@ public final class RegistryResponder: Responder {
     private func hot(_ admitted: AdmittedRequest) -> Response? {
         switch admitted.asked.endpoint {
         case .manifest(let reference): return manifests.hot(reference, admitted)
-        case .blob(let digest):
-            let response = blobs.hot(digest, admitted)
-            if response != nil, admitted.request.method == .get { readAhead?.noteHit(digest) }
-            return response
+        case .blob(let digest): return blobs.hot(digest, admitted)
         default: return nil
         }
     }
@@ -391,14 +386,12 @@ public final class RegistryResponder: Responder {
         case .manifest(let reference):
             if let response = try await attestations.response(to: admitted) { return response }
             let (content, stale) = try await lookup.manifest(reference, admitted)
-            if stale == nil { readAhead?.noteManifest(content.object, admitted) }
             var response = await manifests.serve(content, admitted, stale: stale)
             if admitted.upstream.hosted != nil {
                 hosted?.addTagTime(of: reference, admitted, to: &response.headers)
             }
             return response
         case .blob(let digest):
-            readAhead?.noteMiss(digest, admitted)
             return blobs.serve(try await lookup.blob(digest, admitted), digest, admitted)
         case .tags(let page):
             let found = try await lookup.tags(page, admitted)

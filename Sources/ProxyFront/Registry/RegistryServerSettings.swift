@@ -20,8 +20,6 @@ public struct RegistryServerSettings: Sendable {
     public var blobLimit: Int64 = 1 << 40
     /// A blob up to this size, in bytes, is fetched in full if a range request covers much of it.
     public var fillLimit: Int64 = 64 << 20
-    /// Whether small layers are fetched before a client that is pulling their image requests them.
-    public var readsAhead = true
     /// The delay before each retry of a failed upstream request for a manifest.
     public var retryPauses: [Duration] = [.milliseconds(300), .seconds(1)]
     /// The file that stores the credentials for undelivered pushes, or nil to keep them only in memory.

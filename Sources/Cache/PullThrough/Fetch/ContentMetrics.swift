@@ -15,7 +15,7 @@ public final class ContentMetrics: MetricGroup {
         "Downloads for which the bucket, a parent or an upstream replaced much slower peers.")
     public let readAhead = Counter(
         "edgenode_read_ahead_bytes_total",
-        "Bytes of module files and layers fetched before a client's request.")
+        "Bytes of module files fetched before a client's request.")
     public let readAheadUsed = Counter(
         "edgenode_read_ahead_used_bytes_total", "Bytes that were read ahead and then requested by a client.")
     public let copiesReceived = Counter(
