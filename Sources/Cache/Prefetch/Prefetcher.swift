@@ -71,11 +71,19 @@ package struct Prefetcher: Sendable {
     package func resolve(_ image: ImageReference, revalidates: Bool) async throws -> (
         ImageReference, warning: String?
     ) {
-        let stored = try await content.ensure(
-            .manifest(image.repository, image.manifest),
-            options: FetchOptions(priority: priority, revalidates: revalidates))
-        let digest = image.digest ?? stored.manifestDigest
-        return (ImageReference(image.repository, tag: image.tag, digest: digest), stored.warning)
+        var rateLimit = RateLimitWait()
+        while true {
+            do throws(ContentFailure) {
+                let stored = try await content.ensure(
+                    .manifest(image.repository, image.manifest),
+                    options: FetchOptions(priority: priority, revalidates: revalidates))
+                let digest = image.digest ?? stored.manifestDigest
+                return (ImageReference(image.repository, tag: image.tag, digest: digest), stored.warning)
+            } catch {
+                guard let pause = rateLimit.pause(after: error) else { throw error }
+                try await Task.sleep(for: pause)
+            }
+        }
     }
 
     /// Fetches the manifests that are missing, and lists the other missing parts.

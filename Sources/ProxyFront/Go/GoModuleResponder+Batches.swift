@@ -41,7 +41,10 @@ extension GoModuleResponder {
         let results = requests.map { request -> OneShot<[BatchEntry]> in
             let result = OneShot<[BatchEntry]>()
             RequestChain.detached {
-                result.fulfil(await Self.$isInBatch.withValue(true) { await self.fileAndLookup(request) })
+                result.fulfil(
+                    await Self.$isInBatch.withValue(true) {
+                        await self.entriesWithinLimit(request, until: deadline)
+                    })
             }
             return result
         }
@@ -55,6 +58,21 @@ extension GoModuleResponder {
             }
         }
         return entries
+    }
+
+    /// Fetches only while the upstream has room for it and the batch is still open, and otherwise uses the cache.
+    private func entriesWithinLimit(_ request: Request, until deadline: ContinuousClock.Instant) async
+        -> [BatchEntry]
+    {
+        guard !request.forbidsFetching else { return await fileAndLookup(request) }
+        let limit = sources.readAheadLimit
+        let entries = try? await limit.downloads.withPermit { () async -> [BatchEntry] in
+            guard .now < deadline else { return [] }
+            var request = request
+            if limit.isSuspended { request.headers["Disable-Module-Fetch"] = "true" }
+            return await fileAndLookup(request)
+        }
+        return entries ?? []
     }
 
     /// Returns a `.info`, or a `.mod` and its checksum lookup.

@@ -46,15 +46,13 @@ final class ModuleReadAhead: Sendable {
     private static let entryLimit = 1024
     /// The limit for guesses that no client has requested. Each can cost a tile of the checksum database, 8 KiB.
     private static let guessLimit = 32
-    /// Each worker needs a connection, whose TLS handshake costs as much as many files.
-    private static let workerLimit = 8
+    private static let workerLimit = ReadAheadLimit.concurrency
     /// The number of modules that must miss within `lifetime`. Fewer would not repay the connections.
     private static let threshold = 4
 
     private let sources: ModuleSources
     private let batches: ModuleBatchClient
-    /// These limit the connections for what a batch lacks: files that failed, and the tiles that verify its lookups.
-    private let downloads = AsyncSemaphore(workerLimit)
+    /// Limits the connections for the tiles that verify the lookups of a batch.
     private let lookups = AsyncSemaphore(workerLimit)
     private let state = Mutex(State())
 
@@ -132,19 +130,25 @@ final class ModuleReadAhead: Sendable {
     }
 
     private func download(_ job: Job) async {
-        async let lookup: Void = lookUp(job.resource.identity)
+        // A lookup makes the checksum database fetch an unknown version too, so that of a guess waits for its file.
+        async let lookup: Void = lookUp(job.isGuess ? nil : job.resource.identity)
         // After a failure, the client's own request finds the cause and reports it.
-        let download = try? await downloads.withPermit {
-            try await sources.download(job.resource, limit: Int64(ModuleBatch.fileSizeLimit), mayWait: false)
+        let download = try? await sources.readAheadLimit.downloads.withPermit {
+            try await sources.download(
+                job.resource, limit: Int64(ModuleBatch.fileSizeLimit), mayWait: false,
+                demand: job.isGuess ? .guessed : .expected)
         }
         sources.coordinator.metrics.readAhead.add(download?.response.bytes.count ?? 0)
         job.result.fulfil(download)
         await lookup
+        if job.isGuess, download != nil { await lookUp(job.resource.identity) }
     }
 
     private func lookUp(_ module: ModuleIdentity?) async {
         guard let module, sources.check.hasDatabase(module.path) else { return }
-        _ = try? await lookups.withPermit { await sources.check.authority.lookup(module) }
+        _ = try? await lookups.withPermit {
+            if !sources.readAheadLimit.isSuspended { _ = await sources.check.authority.lookup(module) }
+        }
     }
 
     /// Starts the next queued entry, with those that can share its request to a parent. If there is none, it retires
@@ -175,6 +179,7 @@ final class ModuleReadAhead: Sendable {
 
     /// Returns whether a file would have to come from an upstream, and that upstream responds.
     private func isMissing(_ resource: GoResource) async -> Bool {
+        guard !sources.readAheadLimit.isSuspended else { return false }
         let upstreams = sources.authoritativeUpstreams(about: resource.module)
         guard sources.outage(for: resource.module) == nil, !upstreams.contains(where: sources.pool.isSilent),
             (try? await sources.coordinator.store.peekReference(resource.name)) == nil

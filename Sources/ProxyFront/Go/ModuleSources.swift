@@ -23,6 +23,7 @@ package struct ModuleSources: Sendable {
     /// The timeout for the start of an upstream's response, or nil for the general upstream timeout.
     package let responseTimeout: Duration?
     package let logger: Logger
+    let readAheadLimit = ReadAheadLimit()
 
     /// Returns what a failure implies about the file. A rate limit response implies nothing.
     package static func verdict(of failure: FetchFailure) -> NamePlan.Verdict {

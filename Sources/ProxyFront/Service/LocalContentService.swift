@@ -151,7 +151,9 @@ package struct LocalContentService: ContentService {
         switch error {
         case let failure as ContentFailure: return failure
         case let error as RegistryError:
-            return ContentFailure(error.kind, status: error.status.code, message: error.message)
+            var failure = ContentFailure(error.kind, status: error.status.code, message: error.message)
+            failure.pauseSeconds = error.detail["pause"].flatMap { Int($0) }
+            return failure
         case let error as GoProxyError:
             let body: [UInt8] =
                 switch error.response.body {

@@ -14,12 +14,16 @@ package final class RateLimitTracker: Sendable {
 
     private struct State {
         var backoffs = ExpiringCache<Key, ContinuousClock.Instant>(limit: 4096)
+        /// The last pause after a 429 without a retry time, unless a request has succeeded since.
+        var guessedPauses = ExpiringCache<Key, Duration>(limit: 4096)
         var latest: UpstreamRateLimit?
     }
 
-    /// The backoff after a 429 without a retry time, and the maximum backoff. A registry that asks for a day
-    /// is retried within the hour.
-    static let rest = (usual: Duration.seconds(60), longest: Duration.seconds(3600))
+    private static let shortestPause = Duration.seconds(1)
+    /// Without a retry time, the pause doubles with each refusal up to this length.
+    private static let longestGuessedPause = Duration.seconds(60)
+    /// A registry that asks for a day is retried within the hour.
+    private static let longestPause = Duration.seconds(3600)
 
     private let state = Mutex(State())
 
@@ -47,6 +51,7 @@ package final class RateLimitTracker: Sendable {
 
     package func note(_ limit: UpstreamRateLimit) { state.withLock { $0.latest = limit } }
 
+    /// Starts a pause after a 429.
     /// - Parameter upstream: the endpoint that received the request.
     func refused(
         _ refusal: UpstreamErrorResponse, _ kind: UpstreamRegistryRequest.Kind, _ login: CredentialKey,
@@ -54,9 +59,27 @@ package final class RateLimitTracker: Sendable {
         date: HTTPDate
     ) {
         guard refusal.status == 429 else { return }
-        let told = refusal.retryPause(now: date) ?? Self.rest.usual
-        let until = ContinuousClock.now + min(max(told, .seconds(1)), Self.rest.longest)
         let key = Key(upstream: upstream, login: login, kind: kind)
-        state.withLock { $0.backoffs.set(until, for: key, until: until) }
+        let now = ContinuousClock.now
+        state.withLock { state in
+            if let told = refusal.retryPause(now: date) {
+                let until = now + min(max(told, Self.shortestPause), Self.longestPause)
+                return state.backoffs.set(until, for: key, until: until)
+            }
+            // Requests that were sent together count as one refusal.
+            guard state.backoffs.value(for: key, now: now) == nil else { return }
+            let previous = state.guessedPauses.value(for: key, now: now)
+            let pause = previous.map { min($0 * 2, Self.longestGuessedPause) } ?? Self.shortestPause
+            state.guessedPauses.set(pause, for: key, until: now + pause + Self.longestGuessedPause)
+            state.backoffs.set(now + pause, for: key, until: now + pause)
+        }
+    }
+
+    /// Makes the next pause the shortest again.
+    func succeeded(_ kind: UpstreamRegistryRequest.Kind, _ login: CredentialKey, at upstream: String) {
+        state.withLock { state in
+            guard state.guessedPauses.count > 0 else { return }
+            state.guessedPauses.remove(Key(upstream: upstream, login: login, kind: kind))
+        }
     }
 }

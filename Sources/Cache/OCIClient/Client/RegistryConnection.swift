@@ -152,6 +152,7 @@ package final class RegistryConnection: Sendable {
             request.passes = passes
             do throws(UpstreamFailure) {
                 let answer = try await get(request, from: endpoint)
+                limits.succeeded(registryRequest.kind, key, at: endpoint.upstream.name)
                 if answer.metadata.landing == nil {
                     noteLimit(answer.metadata.rateLimit, registryRequest.kind)
                 }
@@ -183,6 +184,10 @@ package final class RegistryConnection: Sendable {
                     refusal, registryRequest.kind, key, at: endpoint.upstream.name,
                     date: HTTPDate(seconds: StoreClock.system.milliseconds() / 1000))
                 if refusal.status == 429 { metrics.limited.add() }
+                if refusal.status == 429, refusal.retryAfter == nil {
+                    // This error names the pause, so that the caller can wait through a short one.
+                    try limits.check(registryRequest.kind, key, at: endpoint.upstream.name)
+                }
                 if !permit.isRepeated { challenges += 1 }
                 guard refusal.status == 401, challenges <= 2,
                     let next = try await endpoint.authorizer.permit(

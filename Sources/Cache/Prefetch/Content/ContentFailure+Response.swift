@@ -7,6 +7,8 @@ extension ContentFailure {
         self.init(
             FailureKind(receivedStatus: status, isTemporary: false), status: status,
             message: Self.message(in: body))
+        let details = try? JSONCoding.decode(ErrorDetails.self, from: body)
+        pauseSeconds = details?.errors.first?.detail["pause"].flatMap { Int($0) }
     }
 
     /// Returns the messages of a registry error, or the first line of any other error response.
@@ -16,4 +18,10 @@ extension ContentFailure {
         }
         return String(String(decoding: body, as: UTF8.self).split(separator: "\n").first?.prefix(300) ?? "")
     }
+}
+
+/// The details of a node's registry error.
+private struct ErrorDetails: Decodable {
+    struct Entry: Decodable { let detail: [String: String] }
+    let errors: [Entry]
 }

@@ -6,6 +6,8 @@ package struct ContentFailure: Error, Equatable, CustomStringConvertible {
     package let description: String
     /// Whether the connection to the node broke, so that an immediate retry may succeed.
     package var isInterruption = false
+    /// The seconds after which a registry's rate limit lets the node ask again.
+    package var pauseSeconds: Int?
 
     package init(_ kind: FailureKind, _ description: String) {
         self.kind = kind

@@ -114,9 +114,10 @@ package struct PrefetchRun: Sendable {
         return outcome
     }
 
-    /// Retries interrupted transfers. The node resumes its download where it stopped.
+    /// Waits through short rate limits, and retries interrupted transfers. The node resumes its download where it stopped.
     private func fetchRetrying(_ item: Item) async throws -> Outcome {
         var (attempt, furthest) = (1, Int64(0))
+        var rateLimit = RateLimitWait()
         while true {
             let offset = Watched(Int64(0))
             do throws(ContentFailure) {
@@ -127,6 +128,10 @@ package struct PrefetchRun: Sendable {
             } catch {
                 try Task.checkCancellation()
                 if error.kind == .cancelled { throw error }
+                if offset.value == 0, let pause = rateLimit.pause(after: error) {
+                    try await clock.sleep(for: pause)
+                    continue
+                }
                 guard attempt < attempts,
                     error.isInterruption || error.kind == .unavailable && offset.value > 0
                 else { return .failed(error) }

@@ -85,12 +85,14 @@ enum RegistryFailures {
     private static func rateLimited(_ wanted: Wanted, _ response: UpstreamErrorResponse) -> RegistryError {
         let span = response.retryPause(now: HTTPDate(seconds: StoreClock.system.milliseconds() / 1000))
         let seconds = span.map { max(1, $0.components.seconds) }
-        let wait = seconds.map { "; it resets in \($0) s" } ?? ""
+        let wait = seconds.map { "; try again in \($0) s" } ?? ""
         let message =
             "\(wanted.name) is not cached, and the rate limit of \(response.upstreamName) is exhausted\(wait)"
-        return unserved(
+        var error = unserved(
             wanted, .serviceUnavailable, .tooManyRequests, message,
-            headers: ["Retry-After": "\(seconds ?? 60)"])
+            headers: ["Retry-After": "\(seconds ?? 1)"])
+        error.detail["pause"] = seconds.map { "\($0)" }
+        return error
     }
 
     /// Returns the error for temporarily unavailable content. Mirror clients get 404 because they can fall
