@@ -148,6 +148,29 @@ struct RequestedFile: NamedResource {
         if content.reference.verified == .unverified { sources.unverified.add(name) }
     }
 
+    /// go needs a module's list or latest version even to install a given one, so the cached zips stand in for a
+    /// module that its upstream has deleted. A hosted module is deleted on purpose.
+    func retained() async -> NamedContent? {
+        let path = resource.module
+        guard resource.kind != .mod, resource.kind != .zip, !sources.upstreams.isHosted(path),
+            !sources.upstreams.remote.atParents.matches(path), !sources.upstreams.isReserved(path),
+            let module = try? await CachedModule(
+                path, in: coordinator, admits: { admission.includes($0.access) }),
+            !module.zips.isEmpty
+        else { return nil }
+        if resource.kind == .latest {
+            // `@latest` is optional, so only a missing list shows that the module is gone.
+            let refusals = PersistentNegativeCache(coordinator: coordinator, logger: sources.logger)
+            guard let list = try? GoResource(.list(path)),
+                await refusals.last(of: list.name, isPrivate: isPrivate) != nil
+            else { return nil }
+        }
+        guard let bytes = await bytes(of: module, nil) else { return nil }
+        return content(
+            bytes, from: .local, .upstream(upstream), .notApplicable, nil,
+            isPrivate: admission.includesPrivate)
+    }
+
     // MARK: while the upstream is unreachable
 
     /// Completes or replaces the upstream's response from the module's cached files. An upstream that is only

@@ -39,7 +39,12 @@ struct ImageLookup: Sendable {
         if let host = try await host(of: admitted) {
             return (try await host.lookUp(reference, admitted), nil)
         }
-        return try await manifests.lookUp(reference, admitted)
+        do { return try await manifests.lookUp(reference, admitted) } catch {
+            if error.kind == .notFound, case .digest(let digest) = reference {
+                await manifests.revalidateTags(listing: digest, admitted)
+            }
+            throw error
+        }
     }
 
     func blob(_ digest: Digest, _ admitted: AdmittedRequest) async throws(RegistryError) -> BlobEndpoint.Found
@@ -47,7 +52,10 @@ struct ImageLookup: Sendable {
         let host = try await host(of: admitted)
         try await blobs.checkPolicy(digest, admitted)
         if let host { return try await host.blob(digest, admitted) }
-        return try await blobs.lookUp(digest, admitted)
+        do { return try await blobs.lookUp(digest, admitted) } catch {
+            if error.kind == .notFound { await manifests.revalidateTags(listing: digest, admitted) }
+            throw error
+        }
     }
 
     func tags(_ page: Pagination, _ admitted: AdmittedRequest) async throws(RegistryError)

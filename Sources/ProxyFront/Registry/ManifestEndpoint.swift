@@ -12,6 +12,9 @@ final class ManifestEndpoint: Sendable {
     /// A manifest that the client may read and that the policy allows.
     typealias Found = (content: NamedContent, stale: Staleness?)
 
+    /// The most tags that one missing part of an image revalidates.
+    private static let revalidationLimit = 4
+
     let access: RepositoryAccess
     private let names: NamePuller
     private let manifests: ManifestFetch
@@ -174,6 +177,32 @@ final class ManifestEndpoint: Sendable {
         } catch {
             return nil
         }
+    }
+
+    /// Revalidates the cached tags of the image that lists `digest`, which the upstream no longer has. They have
+    /// probably moved, and the client's next attempt must get the new image.
+    func revalidateTags(listing digest: Digest, _ admitted: AdmittedRequest) async {
+        let repository = admitted.repository
+        guard admitted.admission.scope == nil,
+            let manifest = await manifestStore.lister(of: digest, in: repository)
+        else { return }
+        let index = await manifestStore.lister(of: manifest.digest, in: repository)
+        let tags = await manifestStore.tags(
+            of: [manifest.digest, index?.digest].compactMap(\.self), in: repository)
+        _ = try? await Array(tags.prefix(Self.revalidationLimit)).concurrentMap(
+            atOnce: Self.revalidationLimit
+        ) {
+            await self.revalidate($0, admitted)
+        }
+    }
+
+    private func revalidate(_ tag: Tag, _ admitted: AdmittedRequest) async {
+        guard let cached = await manifestStore.manifest(admitted.repository.referenceName(of: tag)),
+            await !manifestStore.isPinned(cached.reference.name)
+        else { return }
+        let requested = requested(.tag(tag), known: cached.reference.digest, admitted)
+        guard await access.mayHave(cached.reference, admitted, probe: requested.probe) else { return }
+        _ = await names.answer(requested, cached: cached, isRefresh: true)
     }
 
     // MARK: by digest

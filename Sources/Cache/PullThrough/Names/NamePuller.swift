@@ -143,6 +143,9 @@ package final class NamePuller: Sendable {
                 return stale(cached, outage: warning)
             }
         }
+        if verdict == .missing, let content = await resource.retained() {
+            return stale(content, outage: "the upstream no longer has it")
+        }
         if let suspected, case .upstream(let reason) = failure {
             logger.warning("cannot resolve \(resource.name) without the upstream: \(suspected)")
             return .failed(.unvouched(reason, holders: suspected))

@@ -49,6 +49,9 @@ package protocol NamedResource: StatedName {
     /// - Returns: a warning if `cached` is to be served anyway.
     func gone(_ cached: NamedContent, for requester: UpstreamIdentity) async -> String?
 
+    /// Returns a response that keeps other cached content usable, although upstream no longer has the resource.
+    func retained() async -> NamedContent?
+
     // MARK: while the upstream is unreachable
 
     /// Returns `cached`, supplemented from other cached content.
@@ -73,6 +76,7 @@ extension NamedResource {
     }
     package func stored(_ content: NamedContent, as requester: UpstreamIdentity?) {}
     package func gone(_ cached: NamedContent, for requester: UpstreamIdentity) async -> String? { nil }
+    package func retained() async -> NamedContent? { nil }
     package func completed(_ cached: NamedContent?) async -> NamedContent? { cached }
     package var sharing: (([[UInt8]]) -> [UInt8]?)? { nil }
 }

@@ -167,6 +167,19 @@ package struct ManifestStore: Sendable {
         }
     }
 
+    /// Returns the repository's cached tags that point to one of these manifests, the most recently checked first.
+    package func tags(of manifests: [Digest], in repository: Repository) async -> [Tag] {
+        let prefix = "\(Repository.prefix)\(repository):"
+        var found: [Reference] = []
+        for manifest in manifests {
+            let references = (try? await store.references(to: manifest)) ?? []
+            found += references.filter { $0.name.text.hasPrefix(prefix) }
+        }
+        return found.sorted { $0.checked > $1.checked }.compactMap {
+            try? Tag($0.name.text.dropFirst(prefix.count))
+        }
+    }
+
     /// Returns a cached manifest's descriptor for one of its parts, or nil if the manifest cannot be read.
     package func part(_ digest: Digest, listedBy reference: Reference) async -> Descriptor? {
         try? await store.parsedManifest(reference.digest)?.children.first { $0.digest == digest }
