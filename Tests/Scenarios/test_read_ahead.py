@@ -128,6 +128,31 @@ class Modules(ModuleScenario):
         self.assertEqual(self.relay.paths("/modules/z.test"), ["/modules/z.test/open/@v/v1.0.0.mod"])
         self.assertEqual(self.relay.paths("denied") + self.relay.paths("private") + self.relay.paths(".zip"), [])
 
+    def test_a_guess_does_not_make_the_upstream_fetch(self):
+        forbidden = {}
+
+        def hook(request):
+            forbidden[request.path] = request.headers.get("Disable-Module-Fetch")
+            return "z.test/open/@v" in request.path and forbidden[request.path] and (404, {}, b"not found")
+
+        self.relay.hook = hook
+        node = self.start()
+        self.load_graph(node)
+        wait_until(lambda: "/modules/z.test/open/@v/v1.0.0.mod" in forbidden, "the file is guessed")
+        self.assertEqual([path for path, value in forbidden.items() if value], ["/modules/z.test/open/@v/v1.0.0.mod"])
+        self.assertEqual(self.relay.paths("lookup/z.test/open"), [])
+        self.expect(node.ask("GET", "/z.test/open/@v/v1.0.0.mod"), 200)
+
+    def test_nothing_is_read_ahead_after_a_429(self):
+        self.relay.hook = lambda request: request.path.endswith(".info") and (429, {}, b"slow down")
+        node = self.start()
+        for path in LEAVES[:4]:
+            self.expect(node.ask("GET", f"/{path}/@v/v1.0.0.mod", headers=AS_GO), 200)
+        wait_until(lambda: self.relay.paths(".info"), "a file is read ahead")
+        settle(node)
+        self.load_graph(node)
+        self.assertEqual((len(self.relay.paths(".info")), self.relay.paths("z.test")), (1, []))
+
     def test_a_private_go_mod_is_not_followed(self):
         node = self.start("m.test", token_table("ci") + '[[access.rule]]\ncontent = "go"\nwho = "token:ci"\ngrant = "private"\n')
         self.load_graph(node, AS_GO | {"Authorization": token("ci")})

@@ -1,30 +1,23 @@
-"""Section `far`: real clients fetch from a distant upstream, directly and through a node with an empty cache."""
+"""Section `far`: the go command fetches from a distant upstream, directly and through a node with an empty cache."""
 
 # mypy: allow-untyped-calls
 
-import io
-import random
 import re
 import shutil
-import tarfile
 import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from . import servers
 from .client import get
 from .clients import Modules
-from .hosting import Blob, Client, Image
-from .images import Containerd
 from .processes import Failed, run
 from .results import OURS, Result
 from .rounds import ROUNDS, alternate
 
 ROUND_TRIP = 0.15
 DIRECT = "direct"
-LAYER_SIZES = [100_000 + 400_000 * number // 19 for number in range(20)]
 READ_AHEAD = "edgenode_read_ahead_bytes_total"
 READ_AHEAD_USED = "edgenode_read_ahead_used_bytes_total"
 SERVED = "edgenode_served_bytes_total"
@@ -47,18 +40,6 @@ def tidy(modules: Modules, proxy: str, database: str) -> tuple[float, int]:
     count = len(list(downloads.rglob("*.zip")))
     shutil.rmtree(home)
     return seconds, count
-
-
-def small_layers() -> Image:
-    """Returns an image in which each layer has one file of incompressible data."""
-    generator, layers = random.Random(0), []
-    for number, size in enumerate(generator.sample(LAYER_SIZES, len(LAYER_SIZES))):
-        archive, entry = io.BytesIO(), tarfile.TarInfo(f"file-{number}")
-        entry.size = size
-        with tarfile.open(fileobj=archive, mode="w") as tar:
-            tar.addfile(entry, io.BytesIO(generator.randbytes(size)))
-        layers.append(Blob.of(archive.getvalue()))
-    return Image("far", layers)
 
 
 def counter(metrics: str, name: str) -> float | None:
@@ -90,11 +71,7 @@ def final_unused_share(port: int) -> float | None:
 def measure(bench: Any) -> Result:
     result = Result()
     wall, unused = result.table("Seconds of the client", "s"), result.table("Unused read-ahead", "%", scale=100)
-    modules, containerd = Modules(bench, ROUND_TRIP), Containerd(bench, "bench/app:1")
-    origin, image = servers.docker_registry(f"{bench.folder}/origin"), small_layers()
-    with Client(origin.port) as client:
-        client.push(image, "1")
-    relay = servers.relay(origin.port, ROUND_TRIP)
+    modules = Modules(bench, ROUND_TRIP)
     tidied: set[int] = set()
 
     # Each client takes the node's port, or None to use the upstream directly, and returns its seconds.
@@ -111,17 +88,10 @@ def measure(bench: Any) -> Result:
         tidied.add(count)
         return seconds
 
-    def pull(options: list[str], port: int | None) -> float:
-        # `ctr content fetch` has no option that limits downloads. The native snapshotter works on every file system.
-        seconds, size = containerd.fetch(port or relay.port, port or relay.port, ["images", "pull", "--snapshotter", "native", *options])
-        if size < sum(LAYER_SIZES):
-            raise Failed(f"containerd stored only {size} bytes of the image")
-        return float(seconds)
-
     def one(client: Callable[[int | None], float], name: str, _: int) -> dict[str, float | None]:
         if name == DIRECT:
             return {"wall": client(None)}
-        with modules.node(f"{bench.folder}/node", relay.port) as node:
+        with modules.node(f"{bench.folder}/node") as node:
             found = {"wall": client(node.port), "unused": final_unused_share(node.port)}
         shutil.rmtree(node.folder)
         return found
@@ -129,8 +99,6 @@ def measure(bench: Any) -> Result:
     cases: dict[str, Callable[[int | None], float]] = {
         "go mod download": go_download,
         "go mod tidy": go_tidy,
-        "image, 3 downloads": partial(pull, ["--max-concurrent-downloads", "3"]),
-        "image, unlimited downloads": partial(pull, []),
     }
     for case, fetch in cases.items():
         bench.say(case)

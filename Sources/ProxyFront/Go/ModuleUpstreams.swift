@@ -111,6 +111,11 @@ package struct ModuleUpstreams: Sendable {
     /// Returns whether the module is published to this node, and so never requested from an upstream.
     package func isHosted(_ module: ModulePath) -> Bool { hosted.contains { $0.matches(module) } }
 
+    /// Returns whether this node, a parent or a peer hosts the module.
+    func isHostedAnywhere(_ module: ModulePath) -> Bool {
+        isHosted(module) || remote.atParents.matches(module) || isReserved(module)
+    }
+
     /// Returns whether the module comes from a git repository.
     func isFromGit(_ module: ModulePath) -> Bool { git.contains { $0.modules.matches(module) } }
 

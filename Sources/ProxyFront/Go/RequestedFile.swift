@@ -152,8 +152,7 @@ struct RequestedFile: NamedResource {
     /// module that its upstream has deleted. A hosted module is deleted on purpose.
     func retained() async -> NamedContent? {
         let path = resource.module
-        guard resource.kind != .mod, resource.kind != .zip, !sources.upstreams.isHosted(path),
-            !sources.upstreams.remote.atParents.matches(path), !sources.upstreams.isReserved(path),
+        guard resource.kind != .mod, resource.kind != .zip, !sources.upstreams.isHostedAnywhere(path),
             let module = try? await CachedModule(
                 path, in: coordinator, admits: { admission.includes($0.access) }),
             !module.zips.isEmpty

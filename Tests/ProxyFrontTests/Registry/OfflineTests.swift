@@ -128,7 +128,7 @@ import Upstream
         try await RegistryNode.running(registry) { node in
             let mirrored = await node.ask("/v2/app/manifests/1?ns=docker.io")
             #expect(mirrored.status == 404)
-            #expect(mirrored.text.contains("rate limit of hub is exhausted; it resets in 77 s"))
+            #expect(mirrored.text.contains("rate limit of hub is exhausted; try again in 77 s"))
             let named = await node.ask("/v2/app/manifests/1")
             #expect(named.status == 503)
             #expect(named.code == "TOOMANYREQUESTS")
