@@ -7,6 +7,7 @@ package enum ProblemCatalog {
 
     package static let sections: [Section] = [
         node, access, hosting, kubernetes, site, link, clients, failedPulls, headOffice, fleet,
+        clientNodes,
     ]
 
     package static var codes: [ProblemCode] { sections.flatMap(\.codes) }

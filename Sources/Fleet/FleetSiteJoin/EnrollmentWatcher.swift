@@ -6,7 +6,7 @@ import NodeEnvironment
 import Problems
 import Support
 
-/// Tells a running node when it has joined a site. A reload cannot change its key, listeners or cluster.
+/// Tells a running node when it has joined or left a site. A reload cannot change its key, listeners or cluster.
 package struct EnrollmentWatcher: Sendable {
     private static let joinSource = ProblemSource.site("join")
     private static let restartSource = ProblemSource.node("restart after a join")
@@ -35,7 +35,9 @@ package struct EnrollmentWatcher: Sendable {
             do {
                 let next = try await StateFile.onThread { isEnrolledAnew ? try reading() : nil }
                 logger.problems.set(nil, for: Self.restartSource)
-                if case .enrolled? = next?.mode.site { return next }
+                if let next, next.enrollmentFailure == nil, next.mode.site != started.mode.site {
+                    return next
+                }
                 delay = .seconds(2)
             } catch {
                 if Task.isCancelled { break }
@@ -50,9 +52,23 @@ package struct EnrollmentWatcher: Sendable {
     /// Blocks.
     private var isEnrolledAnew: Bool {
         let data = DataDirectory(started.node.dataDirectory)
+        if started.mode.isClientNode || ClientEnrollment.exists(in: data.path) {
+            return hasClientChanged(in: data)
+        }
         guard let saved = try? SiteEnrollment.read(in: data.path),
             saved.login != started.enrollment?.login || saved.profile.secret != started.siteProfile?.secret
         else { return false }
+        return (try? IdentityFiles(data).loadKey())?.id.description == saved.key
+    }
+
+    /// Whether the node has become a client node, has joined again with a new key, or has left. Blocks.
+    private func hasClientChanged(in data: DataDirectory) -> Bool {
+        guard ClientEnrollment.exists(in: data.path) else { return true }
+        guard let saved = try? ClientEnrollment.read(in: data.path),
+            saved.key != started.clientEnrollment?.key
+        else {
+            return false
+        }
         return (try? IdentityFiles(data).loadKey())?.id.description == saved.key
     }
 
@@ -60,7 +76,8 @@ package struct EnrollmentWatcher: Sendable {
     private func joinWithTokenFile(
         _ reading: @escaping @Sendable () throws -> NodeConfiguration, _ hasJoined: Watched<Bool>
     ) async {
-        guard let file = started.cluster.joinTokenFile, started.enrollment == nil else { return }
+        guard let file = started.cluster.joinTokenFile, started.enrollment == nil, !started.mode.isClientNode
+        else { return }
         var backoff = Backoff(initial: .seconds(1), maximum: .seconds(60))
         await PeriodicTask.run(clock: clock) {
             // `ClusterRuntime` reports a missing or unreadable file, and handles cluster tokens.

@@ -10,11 +10,14 @@ import Support
 package struct ProfileDownload: Sendable {
     private let link: LinkBytes
     private let removals: RemovalWatcher
+    private let siteNodes: SiteNodes?
 
     /// - Parameters:
     ///   - link: receives the traffic of the downloads.
     ///   - removals: learns whether the head office has removed this node.
-    package init(link: LinkBytes, removals: RemovalWatcher) {
+    ///   - siteNodes: the source of a client node's profile.
+    package init(link: LinkBytes, removals: RemovalWatcher, siteNodes: SiteNodes? = nil) {
+        self.siteNodes = siteNodes
         self.link = link
         self.removals = removals
     }
@@ -22,6 +25,11 @@ package struct ProfileDownload: Sendable {
     /// - Parameter isOffered: whether the head office has offered another profile. Otherwise requests to it are
     ///   failing, and the profile is requested only if the cause is a reissued CA.
     package func run(for configuration: NodeConfiguration, isOffered: Bool) async throws -> ProfileResult {
+        if let siteNodes {
+            // `SiteNodeWatcher` searches for the site's nodes during an outage.
+            guard isOffered, let current = try await siteNodes.currentEnrollment() else { return .unchanged }
+            return try await current.saveProfile(over: configuration)
+        }
         do {
             return try await download(for: configuration, isOffered: isOffered)
         } catch let refusal as HeadOfficeClient.Refusal where refusal.isRemoval {

@@ -9,6 +9,10 @@ package enum SettingsProbe {
     package static func run(_ candidate: NodeConfiguration, within timeout: Duration, link: LinkBytes)
         async throws
     {
+        if let nodes = SiteNodes(candidate, link: link) {
+            _ = try await nodes.currentEnrollment()
+            return
+        }
         guard let enrollment = candidate.enrollment else { return }
         let client = try await StateFile.onThread { try HeadOfficeClient(candidate, link: link) }
         try await withThrowingTaskGroup(of: Void.self) { group in

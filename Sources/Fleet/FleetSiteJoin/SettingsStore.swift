@@ -48,7 +48,7 @@ package struct SettingsStore: Sendable {
     /// Reads the file for the first node of the process, and for one that has joined another site.
     private func load(for configuration: NodeConfiguration) {
         let directory = configuration.node.dataDirectory
-        let site = configuration.siteProfile?.site.id
+        let site = configuration.settingsOwner
         let hasChangedSite = site != nil && site != plan.saved.site
         guard stored.value?.directory != directory || hasChangedSite else { return }
         let saved = SavedSettings.read(for: configuration)

@@ -58,6 +58,7 @@ package struct SiteEnroller: Sendable {
             throw CommandFailure(
                 .configuration, "the host name is not a valid node name; change it, or set node.name")
         }
+        try configuration.checkIsNoClientNode()
         self.configuration = configuration
         self.token = token
         self.name = name

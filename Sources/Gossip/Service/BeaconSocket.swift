@@ -23,7 +23,8 @@ struct BeaconSocket: Sendable {
         guard !bound.isWildcard, let source = sources(preferring: []).first,
             let address = Self.destination(of: source, port: bound.port)
         else { return nil }
-        return try await DatagramSocket.bind(to: address, isShared: true, loop: loop, inbox: inbox)
+        // Other nodes on this machine may bind the same broadcast address.
+        return try await DatagramSocket.bind(to: address, options: [SO_REUSEADDR], loop: loop, inbox: inbox)
     }
 
     /// Sends a beacon from each address to each port; never blocks.
@@ -33,6 +34,25 @@ struct BeaconSocket: Sendable {
         sources(preferring: advertised).reduce(0) { count, source in
             count + Self.send(from: source, to: ports) { seal(source.endpoint) }
         }
+    }
+
+    /// Sends a datagram from each address to each port.
+    /// - Returns: the sockets on which `inbox` receives the answers. The caller closes them.
+    func ask(_ datagram: [UInt8], at ports: [UInt16], loop: any EventLoop, inbox: Inbox) async
+        -> [DatagramSocket]
+    {
+        var sockets: [DatagramSocket] = []
+        for source in sources(preferring: []) {
+            guard let local = try? SocketAddress(ipAddress: source.endpoint.host, port: 0),
+                let socket = try? await DatagramSocket.bind(
+                    to: local, options: [SO_BROADCAST], loop: loop, inbox: inbox)
+            else { continue }
+            sockets.append(socket)
+            for destination in ports.compactMap({ Self.destination(of: source, port: $0) }) {
+                _ = socket.send(datagram, to: destination)
+            }
+        }
+        return sockets
     }
 
     private func sources(preferring advertised: [Endpoint]) -> [Source] {

@@ -38,12 +38,12 @@ package final class DatagramSocket: Sendable {
         try await bind(to: .makeAddressResolvingHost(host, port: port), loop: loop, inbox: inbox)
     }
 
-    /// - Parameter isShared: other nodes on this machine may bind the same broadcast address.
+    /// - Parameter options: the socket-level options to turn on.
     static func bind(
-        to address: SocketAddress, isShared: Bool = false, loop: any EventLoop, inbox: Inbox
+        to address: SocketAddress, options: [CInt] = [], loop: any EventLoop, inbox: Inbox
     ) async throws -> DatagramSocket {
         let isIPv6 = address.protocol == .inet6
-        let bound = try open(address, options: isShared ? [SO_REUSEADDR] : [])
+        let bound = try open(address, options: options)
         let descriptor = fcntl(bound, F_DUPFD_CLOEXEC, 0)
         guard descriptor >= 0, let port = localPort(of: bound) else {
             let error = IOError(errnoCode: errno, reason: "duplicating a socket descriptor")
@@ -111,7 +111,11 @@ package final class DatagramSocket: Sendable {
     /// - Returns: whether the system accepted the datagram.
     package func send(_ bytes: [UInt8], to endpoint: Endpoint) -> Bool {
         guard let address = endpoint.socketAddress(isIPv6: isIPv6) else { return false }
-        return Self.send(bytes, to: address, from: descriptor)
+        return send(bytes, to: address)
+    }
+
+    func send(_ bytes: [UInt8], to address: SocketAddress) -> Bool {
+        Self.send(bytes, to: address, from: descriptor)
     }
 
     static func send(_ bytes: [UInt8], to address: SocketAddress, from descriptor: CInt) -> Bool {

@@ -7,6 +7,11 @@ import struct FoundationEssentials.Date
 
 /// Runs a `GossipCore` on one event loop, with a UDP socket and an injected TCP transport.
 public final class GossipService: Sendable {
+    /// Returns the answer to a datagram with the size of a `MemberQuery`, or nil if there is none.
+    package typealias QueryHandler = @Sendable ([UInt8]) -> [UInt8]?
+
+    private static let queriesPerSecond = 100
+
     private let state: NIOLoopBound<Running>
     private let loop: any EventLoop
     private let socket: DatagramSocket
@@ -49,6 +54,8 @@ public final class GossipService: Sendable {
         /// Inputs that arrived before the TCP transport was set.
         var early: [GossipInput] = []
         var isStopped = false
+        var queryHandler: QueryHandler?
+        var queryBudget = RateBudget()
 
         /// Whether the service sends and answers messages.
         var isRunning: Bool { transport != nil && !isStopped }
@@ -133,6 +140,14 @@ public final class GossipService: Sendable {
             for input in running.early { self.input(input) }
             running.early = []
             self.input(.wake)
+        }
+    }
+
+    /// Starts answering the queries of client nodes. The handler runs on the event loop.
+    package func answerQueries(with handler: @escaping QueryHandler) {
+        loop.execute {
+            let running = self.state.value
+            if !running.isStopped { running.queryHandler = handler }
         }
     }
 
@@ -327,6 +342,7 @@ public final class GossipService: Sendable {
             running.answers = [:]
             running.replies = [:]
             running.transport = nil
+            running.queryHandler = nil
         }
         try? await socket.channel.close()
         try? await beaconListener?.channel.close()
@@ -346,6 +362,12 @@ public final class GossipService: Sendable {
     private func receive(_ bytes: [UInt8], from source: Endpoint) {
         let running = state.value
         guard running.isRunning else { return }
+        if bytes.count == MemberQuery.byteCount, let answer = running.queryHandler?(bytes) {
+            if running.queryBudget.consume(rate: Self.queriesPerSecond, now: Self.now) {
+                send(answer, to: source)
+            }
+            return
+        }
         input(.datagram(bytes, from: source))
         snapshot.withLock {
             $0.counters.datagramsIn += 1

@@ -33,12 +33,19 @@ extension Array {
 extension UpstreamFailure {
     /// Returns whether the next entry of a list is tried after this failure.
     package func permitsNext(_ onAnyFailure: Bool) -> Bool {
+        // A client node gets elsewhere what its site cannot serve.
+        if case .refused(let refusal) = self, isOfSite {
+            return !refusal.isNotFound && !refusal.isDenialBySite
+        }
         // Another parent is tried when one is down, not to bypass its refusal.
         if case .refused(let refusal) = self, refusal.isOfParent, refusal.status < 500 { return false }
         return isNotFound || onAnyFailure
     }
 
     /// Returns whether this failure is reported to the client instead of an earlier one. "Not found" is
-    /// reported only if every upstream that was tried returned it.
-    package func tellsMore(than earlier: UpstreamFailure) -> Bool { !isNotFound || earlier.isNotFound }
+    /// reported only if every upstream that was tried returned it, apart from the site of a client node, which would
+    /// have asked the same upstream.
+    package func tellsMore(than earlier: UpstreamFailure) -> Bool {
+        !isNotFound || earlier.isNotFound || earlier.isOfSite
+    }
 }

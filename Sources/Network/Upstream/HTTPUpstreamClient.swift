@@ -45,6 +45,8 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         public var link = LinkBytes()
         /// The origins whose bytes count as `TrafficSource.parent`.
         public var parents: Set<UpstreamOrigin> = []
+        /// If set, it gets every request, and no other CA is trusted. `proxies` must be empty.
+        package var pinnedServer: PinnedServer?
 
         public init(redirects: RedirectPolicy, credentials: UpstreamCredentials = UpstreamCredentials()) {
             self.redirects = redirects
@@ -74,11 +76,16 @@ public final class HTTPUpstreamClient: UpstreamTransport {
     package init(
         _ configuration: Configuration, group: any EventLoopGroup, resolver: any HostResolver, logger: Logger
     ) throws(UpstreamClientError) {
-        tls = try Self.tls(configuration.certificateAuthorities)
+        if let server = configuration.pinnedServer {
+            tls = server.tls
+        } else {
+            tls = try Self.tls(configuration.certificateAuthorities)
+        }
         var client = HTTPClient.Configuration.base(
             tls: tls, connectionsPerHost: configuration.connectionsPerHost,
             timeout: .init(connect: TimeAmount(configuration.connectTimeout)))
         client.httpVersion = .http1Only
+        client.dnsOverride = configuration.pinnedServer?.dnsOverride ?? [:]
         let connections = ConnectionTable(configuration)
         self.connections = connections
         client.http1_1ConnectionDebugInitializer = { channel in
@@ -222,6 +229,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
     ) async throws(UpstreamFailure) -> (HTTPClientResponse, authenticated: Bool) {
         var (message, authenticated) = HTTPClientRequest.asking(
             request, credentials, to: url, isOwn: isOwn, as: configuration.userAgent, tls: tls)
+        if let server = configuration.pinnedServer { message.url = server.location(of: url).description }
         var way = proxied.proxyClient(to: url.origin)
         var repeats = 0
         while true {

@@ -47,6 +47,15 @@ public struct UpstreamErrorResponse: Sendable, Equatable {
     /// protocol").
     public var isNotFound: Bool { status == 404 || status == 410 }
 
+    /// The words by which a node refuses content outside a site's scope (Sources/Gossip/wire-formats.md).
+    package static let scopeNotice = " is outside the scope of site "
+
+    /// Whether a node of a client node's site has denied the request by a rule, so that no other source may be used.
+    package var isDenialBySite: Bool {
+        guard upstream == UpstreamOrigin.site.authority, status == 403 else { return false }
+        return !String(decoding: body, as: UTF8.self).contains(Self.scopeNotice)
+    }
+
     /// How messages refer to the upstream that sent this response.
     package var upstreamName: String { Upstream.displayName(upstream) }
 
@@ -127,6 +136,9 @@ public enum UpstreamFailure: Error, Sendable, Equatable, CustomStringConvertible
         case .backingOff, .tooLong, .unable, .cancelled: false
         }
     }
+
+    /// Whether this is the failure of a client node's request to its site.
+    package var isOfSite: Bool { location == UpstreamOrigin.site.authority }
 
     /// Whether no connection could be established.
     package var isNobodyThere: Bool {

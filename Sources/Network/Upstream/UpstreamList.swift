@@ -35,20 +35,24 @@ public struct Upstream: Hashable, Sendable, CustomStringConvertible {
 
     /// How messages refer to an upstream, given its name or base URL.
     ///
-    /// A parent in the node's own cluster has a placeholder address. References, metric labels and JSON
-    /// fields keep that address, but no such host exists, so messages do not show it.
+    /// A parent in the node's own cluster and the parent of a client node have placeholder addresses. References,
+    /// metric labels and JSON fields keep them, but no such hosts exist, so messages do not show them.
     package static func displayName(_ name: String) -> String {
-        let cluster = UpstreamOrigin.cluster
-        let isClusterParent = [cluster.authority, cluster.description].contains {
-            name == $0 || name.hasPrefix($0 + "/")
+        func isBelow(_ origin: UpstreamOrigin) -> Bool {
+            [origin.authority, origin.description].contains { name == $0 || name.hasPrefix($0 + "/") }
         }
-        return isClusterParent ? "the parent" : name
+        if isBelow(.cluster) { return "the parent" }
+        if isBelow(.site) { return "the site's node" }
+        return name
     }
 
     /// Returns a hint for operators about the setting that controls this node's access to a parent.
     /// - Parameter parent: The name of the parent.
     public static func login(at parent: String) -> String {
-        parent.hasPrefix(UpstreamOrigin.cluster.authority)
+        if parent.hasPrefix(UpstreamOrigin.site.authority) {
+            return "this machine's login is set by `edgenode join`"
+        }
+        return parent.hasPrefix(UpstreamOrigin.cluster.authority)
             ? "this node needs the cluster role private: see `edgenode cluster grant`"
             : "this node's credentials are set by upstream.parent_user"
     }

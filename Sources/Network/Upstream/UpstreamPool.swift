@@ -237,6 +237,8 @@ public final class UpstreamPool: Sendable {
                 entries[upstream] = entry
                 return (admission, entry.probe)
             }
+            // The transport of a client node fails at once during an outage, and notices its end sooner.
+            if upstream.base.origin == .site { return }
             var rest = configuration.initialBackoff
             switch admission {
             case .pass: return

@@ -40,6 +40,8 @@ package struct Retries: Sendable {
     /// Returns the delay before the next attempt, or nil if the request should not be retried.
     package mutating func pause(after failure: UpstreamFailure, now: ContinuousClock.Instant) -> Duration? {
         switch failure {
+        // The site's node has already retried, and the transport has tried the other nodes.
+        case .refused where failure.isOfSite, .unreachable where failure.isOfSite: return nil
         case .refused(let refusal) where [429, 502, 503, 504].contains(refusal.status):
             let asked = refusal.retryPause(now: HTTPDate(seconds: Int64(time(nil)))) ?? .zero
             guard asked <= retryPolicy.longestPause, let pause = pauses.popFirst() else { return nil }

@@ -38,6 +38,9 @@ public struct UpstreamOrigin: Hashable, Sendable, CustomStringConvertible {
     /// cluster's own streams.
     public static let cluster = UpstreamOrigin(scheme: .https, host: "cluster", port: 4891)
 
+    /// The placeholder origin of a client node's parent, which is whichever node of its site answers.
+    package static let site = UpstreamOrigin(scheme: .https, host: "site-nodes.invalid")
+
     public var description: String { "\(scheme.rawValue)://\(authority)" }
 }
 

@@ -114,7 +114,7 @@ extension TOMLNode {
     }
 
     /// Creates the tables on the way.
-    fileprivate mutating func set(_ node: TOMLNode, at path: [String]) {
+    mutating func set(_ node: TOMLNode, at path: [String]) {
         guard let key = path.first else {
             self = node
             return

@@ -8,7 +8,10 @@ struct ConfigurationDocument {
 
     var root: TOMLNode
     private let dropIns: [String]
-    private var site: SiteLayer?
+    /// The name of the layer of an enrolled node or a client node.
+    private var siteSource: String?
+    /// The environment variables that do not override that layer.
+    private var replacedVariables: [String] = []
     /// The distributed layers, which are numbered like files after the site's layer.
     private var origins: [String] = []
     var rolloutsLine: Int?
@@ -27,10 +30,11 @@ struct ConfigurationDocument {
         }
     }
 
-    /// Merges the layer like one more drop-in file.
-    mutating func add(_ layer: SiteLayer) {
-        site = layer
-        guard let table = layer.root else { return }
+    /// Merges the layer of a site like one more drop-in file.
+    mutating func add(_ layer: TOMLNode.Value?, source: String, replacing variables: [String]) {
+        siteSource = source
+        replacedVariables = variables
+        guard let table = layer else { return }
         root = Self.merge(
             root, Self.shift(TOMLNode(value: table), by: (dropIns.count + 1) * Self.linesPerFile))
     }
@@ -46,7 +50,7 @@ struct ConfigurationDocument {
     /// Returns the name of the layer if the line does not belong to a file.
     private func layer(at line: Int) -> String? {
         if line >= firstDistributedLine { return origins[(line - firstDistributedLine) / Self.linesPerFile] }
-        return line / Self.linesPerFile > dropIns.count ? site?.source : nil
+        return line / Self.linesPerFile > dropIns.count ? siteSource : nil
     }
 
     private static func shift(_ node: TOMLNode, by offset: Int) -> TOMLNode {
@@ -105,7 +109,7 @@ struct ConfigurationDocument {
                     let variable = ConfigurationReader.prefix + full.joined(separator: "_").uppercased()
                     let value = key == "password_hash" ? "\"(hidden)\"" : Self.text(of: child.value)
                     let isOverridden =
-                        overrides[variable] != nil && site?.replacedVariables.contains(variable) != true
+                        overrides[variable] != nil && !replacedVariables.contains(variable)
                     let note = isOverridden ? ", overridden by \(variable)" : ""
                     values.append(
                         "\(Self.text(ofKey: key)) = \(value)  # \(TerminalText.line(origin(child)))\(note)")

@@ -19,7 +19,8 @@ package enum ConfigurationFile {
         guard let file = find(path, environment) else {
             return (
                 try NodeConfiguration.parse(
-                    "", environment: environment, enrollment: SiteEnrollment.readValid
+                    "", environment: environment, enrollment: SiteEnrollment.readValid,
+                    client: ClientEnrollment.read
                 ).withSavedSettings(),
                 nil
             )
@@ -30,7 +31,7 @@ package enum ConfigurationFile {
         return (
             try NodeConfiguration.parse(
                 main, environment: completing(environment, for: file), file: file, dropIns: dropIns,
-                enrollment: SiteEnrollment.readValid
+                enrollment: SiteEnrollment.readValid, client: ClientEnrollment.read
             ).withSavedSettings(), file
         )
     }

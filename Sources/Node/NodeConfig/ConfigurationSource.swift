@@ -63,7 +63,18 @@ struct ConfigurationSource: Sendable {
         {
             kept += reader.issues.filter(layer.keeps)
             for variable in layer.replacedVariables { overrides[variable] = nil }
-            document.add(layer)
+            document.add(layer.root, source: layer.source, replacing: layer.replacedVariables)
+            reader = ConfigurationReader(document, environment: overrides, permitted: permitted)
+            configuration = NodeConfiguration(reader, environment: environment)
+            configuration.siteConflicts = layer.conflicts
+        }
+        if source.site.isClientNode {
+            let layer = ClientLayer(source.site.client, over: configuration) {
+                document.root.node(at: $0) != nil
+            }
+            kept += reader.issues.filter { ["node.listen", "fleet.trusted_keys"].contains($0.key) }
+            for variable in ClientLayer.replacedVariables { overrides[variable] = nil }
+            document.add(layer.root, source: ClientLayer.source, replacing: ClientLayer.replacedVariables)
             reader = ConfigurationReader(document, environment: overrides, permitted: permitted)
             configuration = NodeConfiguration(reader, environment: environment)
             configuration.siteConflicts = layer.conflicts
@@ -73,11 +84,11 @@ struct ConfigurationSource: Sendable {
         }
         configuration.resolveMode(site: source.site)
         var ownUpstream = own.upstream
-        if let saved = configuration.enrollment?.proxy {
+        if let saved = configuration.savedProxy {
             configuration.upstream.addDefault(saved)
             ownUpstream.addDefault(saved)
         }
-        if sources != nil, configuration.mode.isEnrolled {
+        if sources != nil, source.site != .absent {
             configuration.upstream.separateHeadOffice(from: ownUpstream)
             if configuration.upstream.proxy != ownUpstream.proxy {
                 applied.withheld.add(

@@ -15,10 +15,43 @@ extension NodeConfiguration {
     /// that lists it.
     package var moduleUpstreams: UpstreamList {
         let named = go.upstreams
+        if mode.isClientNode { return clientModuleUpstreams }
         guard !parents.isEmpty, !named.entries.isEmpty, !named.endsWithOff else { return named }
         let own = named == GoSettings().upstreams ? [] : named.entries
         let others = parents.filter { parent in !own.contains { $0.upstream.base == parent.base } }
         return UpstreamList(own + others.map { .init($0, fallsBackOnAnyError: true) })
+    }
+
+    /// A client node asks its site first. It asks no other upstream before it knows which modules are private.
+    private var clientModuleUpstreams: UpstreamList {
+        let site = parents.map { UpstreamList.Entry($0, fallsBackOnAnyError: true) }
+        return UpstreamList(site + (inherited.isComplete ? go.upstreams.entries : []))
+    }
+
+    /// The registries that a client node contacts itself while no node of its site answers: those that it knows, and
+    /// those that the site mirrors. A name that means something else at the site is left out.
+    package func directRegistries(_ credentials: [RegistryHost: RegistryCredential]) -> [RegistryUpstream] {
+        guard mode.isClientNode, inherited.isComplete else { return [] }
+        var registries = registry.entries.map { entry in
+            var upstream = entry.upstream
+            upstream.credential = credentials[upstream.host]
+            upstream.passesCredentials = false
+            return upstream
+        }
+        for mirrored in clientProfile?.setup.registries ?? [] {
+            guard let host = try? RegistryHost(mirrored.name),
+                let url = try? UpstreamURL(parsing: mirrored.server),
+                !registries.contains(where: { $0.host == host || $0.aliases.contains(host) })
+            else { continue }
+            var upstream = RegistryUpstream(host: host, endpoints: [url])
+            upstream.passesCredentials = false
+            registries.append(upstream)
+        }
+        let ownNames = inherited.registries.filter { $0.isHosted || $0.rewrites != RewriteChain() }.map(
+            \.host)
+        return registries.filter {
+            !$0.host.isShort && !ownNames.contains($0.host) && !inherited.hosts.contains($0.host)
+        }
     }
 
     /// The upstreams for registries that are not listed in the configuration.
@@ -29,7 +62,8 @@ extension NodeConfiguration {
 
     /// Every origin that the node may contact for modules, checksums or images.
     package var askedOrigins: Set<UpstreamOrigin> {
-        upstreamOrigins.union(registryEndpoints.map(\.base.origin))
+        let direct = mode.isClientNode ? registry.entries.flatMap(\.upstream.endpoints) : []
+        return upstreamOrigins.union(registryEndpoints.map(\.base.origin)).union(direct.map(\.origin))
     }
 
     package var registryEndpoints: [Upstream] {
@@ -42,7 +76,7 @@ extension NodeConfiguration {
     package func registryUpstreams(_ credentials: [RegistryHost: RegistryCredential]) -> [RegistryUpstream] {
         registry.entries.map { entry in
             var upstream = entry.upstream
-            if !parents.isEmpty, !entry.hasOwnWay { return upstream.through(parents) }
+            if !parents.isEmpty, !entry.hasOwnWay || mode.isClientNode { return upstream.through(parents) }
             upstream.credential = credentials[upstream.host]
             // The node's credentials are not meant for containerd's mirrors.
             guard !entry.hasTable, upstream.credential == nil else { return upstream }

@@ -4,6 +4,7 @@ import HTTPFront
 import ObjectStorage
 import Problems
 import Routing
+import Support
 
 /// The parsed and validated configuration of a node.
 ///
@@ -54,10 +55,23 @@ package struct NodeConfiguration: Sendable, Equatable {
     /// The problems of the enrollment, and of the settings that conflict with it.
     package var siteProblems: [Problem] { [enrollmentFailure?.problem].compactMap(\.self) + siteConflicts }
     package var siteProfile: SiteProfile? { enrollment?.profile }
+    /// Nil unless the node is a client node with a valid enrollment. It contains the node's login.
+    package var clientEnrollment: ClientEnrollment? { mode.client }
+    package var clientProfile: ClientProfile? { mode.client?.profile }
+    /// The proxy that `edgenode join` has saved.
+    package var savedProxy: SavedProxy? { enrollment?.proxy ?? clientEnrollment?.proxy }
 
     /// Throws if the enrollment is corrupt, for operations that would otherwise treat the node as one without a site.
     package func checkEnrollment() throws(ConfigurationError) {
         if let enrollmentFailure { throw enrollmentFailure }
+    }
+
+    /// Throws on a client node, for operations that would make it a member.
+    package func checkIsNoClientNode() throws(CommandFailure) {
+        guard mode.isClientNode else { return }
+        throw CommandFailure(
+            .configuration,
+            "this machine is a client node, which cannot also be a member; first run: sudo edgenode leave")
     }
 
     package mutating func resolveMode(site: NodeMode.Site) { mode = NodeMode(self, site: site) }
@@ -88,11 +102,13 @@ extension NodeConfiguration {
     ///   - file: The path of the document, used only in messages.
     ///   - dropIns: More documents, which take precedence in their order.
     ///   - enrollment: Returns the enrollment in a data directory, which provides the site's layer.
+    ///   - client: The same for the enrollment of a client node, which takes precedence.
     /// - Throws: `ConfigurationError` with every error and its line.
     package static func parse(
         _ text: String, environment: [String: String], file: String? = nil,
         dropIns: [(file: String, text: String)] = [],
-        enrollment: (String) throws(ConfigurationError) -> SiteEnrollment? = { _ in nil }
+        enrollment: (String) throws(ConfigurationError) -> SiteEnrollment? = { _ in nil },
+        client: (String) throws(ConfigurationError) -> ClientEnrollment? = { _ in nil }
     ) throws(ConfigurationError) -> Parsed {
         let source = ConfigurationSource(
             document: try ConfigurationDocument(text, file: file, dropIns: dropIns), file: file,
@@ -100,8 +116,10 @@ extension NodeConfiguration {
         return try source.parse(DistributedLayers()) {
             (data: String) throws(ConfigurationError) -> NodeMode.Site in
             do throws(ConfigurationError) {
+                if let found = try client(data) { return .client(found) }
                 return try enrollment(data).map { .enrolled($0) } ?? .absent
             } catch {
+                if error == ClientEnrollment.corruption(in: data) { return .corruptClient(error) }
                 guard error == SiteEnrollment.corruption(in: data) else { throw error }
                 return .corrupt(error)
             }
@@ -188,8 +206,8 @@ extension NodeConfiguration {
         next.distributed = distributed
         next.source = source
         // Only a restart or a valid enrollment ends the precautions for a corrupt one.
-        next.resolveMode(
-            site: running.enrollmentFailure != nil && enrollment == nil ? running.mode.site : mode.site)
+        let staysCorrupt = running.enrollmentFailure != nil && enrollment == nil && clientEnrollment == nil
+        next.resolveMode(site: staysCorrupt ? running.mode.site : mode.site)
         return (next, report)
     }
 }

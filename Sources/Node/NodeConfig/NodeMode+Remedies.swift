@@ -5,6 +5,7 @@ extension NodeMode {
     package var standaloneRemedy: String {
         switch (site, cluster) {
         case (.corrupt(let failure), _): "\(failure)"
+        case (.client, _), (.corruptClient, _): "it is a client node; run this command on a node of its site"
         case (.enrolled, .invitation), (.enrolled, .kubernetes):
             "remove cluster.revocation_max_age, which keeps it out of its site's cluster, and restart it"
         case (_, .kubernetes): "it joins the other pods once it can use their Secret; see `edgenode status`"

@@ -9,8 +9,26 @@ package struct NodeMode: Sendable, Equatable {
         case enrolled(SiteEnrollment)
         /// The node has joined a site, and runs as if its link were down.
         case corrupt(ConfigurationError)
+        /// The node is a client node. The enrollment contains its login.
+        case client(ClientEnrollment)
+        /// The node is a client node, and runs as if its site's nodes were down.
+        case corruptClient(ConfigurationError)
 
-        package var failure: ConfigurationError? { if case .corrupt(let error) = self { error } else { nil } }
+        package var failure: ConfigurationError? {
+            switch self {
+            case .corrupt(let error), .corruptClient(let error): error
+            case .absent, .enrolled, .client: nil
+            }
+        }
+
+        var client: ClientEnrollment? { if case .client(let enrollment) = self { enrollment } else { nil } }
+
+        var isClientNode: Bool {
+            switch self {
+            case .client, .corruptClient: true
+            case .absent, .enrolled, .corrupt: false
+            }
+        }
     }
 
     package enum Parent: Sendable, Equatable {
@@ -19,11 +37,13 @@ package struct NodeMode: Sendable, Equatable {
         case cluster
         /// A head office node, at which this node logs in with the bearer token of its enrollment.
         case enrollment(Upstream, login: String)
+        /// The site's nodes, behind `UpstreamOrigin.site`. It is the only parent of a client node.
+        case site(Upstream)
 
         /// Nil for the cluster, whose members are found through gossip.
         package var upstream: Upstream? {
             switch self {
-            case .url(let upstream), .enrollment(let upstream, _): upstream
+            case .url(let upstream), .enrollment(let upstream, _), .site(let upstream): upstream
             case .cluster: nil
             }
         }
@@ -66,8 +86,12 @@ package struct NodeMode: Sendable, Equatable {
     package private(set) var parents: [Parent] = []
     package private(set) var cluster = Cluster.invitation(tokenFile: nil)
 
-    /// Whether the node has joined a site, even if its enrollment is corrupt.
-    package var isEnrolled: Bool { site != .absent }
+    /// Whether the node has joined a site as a member, even if its enrollment is corrupt.
+    package var isEnrolled: Bool { site != .absent && !isClientNode }
+    /// Whether the node is a client node, even if its enrollment is corrupt.
+    package var isClientNode: Bool { site.isClientNode }
+    /// Nil unless the node is a client node with a valid enrollment.
+    package var client: ClientEnrollment? { site.client }
 }
 
 extension NodeMode {
@@ -77,11 +101,14 @@ extension NodeMode {
         self.site = site
         parents = configuration.parents.map { parent in
             if parent.base.origin == .cluster { return .cluster }
+            if site.isClientNode { return .site(parent) }
             guard case .enrolled(let enrollment) = site, configuration.upstream.parentTokenFile == files.login
             else { return .url(parent) }
             return .enrollment(parent, login: enrollment.login)
         }
-        if let secretFile = settings.secretFile {
+        if site.isClientNode {
+            cluster = .invitation(tokenFile: nil)
+        } else if let secretFile = settings.secretFile {
             if case .enrolled(let enrollment) = site, secretFile == files.clusterSecret {
                 // Each node configures the site's clients, so it is already trusted to choose their images.
                 var members = settings.members

@@ -50,7 +50,7 @@ package struct SavedSettings: Codable, Sendable, Equatable {
 
     /// Blocks.
     package static func read(for configuration: NodeConfiguration) -> SavedSettings {
-        read(in: configuration.node.dataDirectory).forSite(configuration.siteProfile?.site.id)
+        read(in: configuration.node.dataDirectory).forSite(configuration.settingsOwner)
     }
 
     /// The layers with which a node starts. A site's first settings apply at once, and later ones after their trial.
@@ -64,7 +64,13 @@ package struct SavedSettings: Codable, Sendable, Equatable {
 
 extension NodeConfiguration {
     /// The settings in the site's profile; nil if they are unknown.
-    package var offeredSettings: [SettingsLayer]? { siteProfile?.additions.map { $0.settings ?? [] } }
+    package var offeredSettings: [SettingsLayer]? {
+        if let clientProfile { return clientProfile.settings.forClientNodes }
+        return siteProfile?.additions.map { $0.settings ?? [] }
+    }
+
+    /// Identifies the site whose settings apply. A client node gets a new key with each site.
+    package var settingsOwner: String? { siteProfile?.site.id ?? clientEnrollment?.key }
 }
 
 extension NodeConfiguration.Parsed {

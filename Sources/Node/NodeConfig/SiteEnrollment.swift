@@ -71,6 +71,8 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
         var problem = "was written by a later release; upgrade this node"
         do {
             let bytes = try checked ?? StateFile(file).read()
+            // A join or `edgenode leave` that was interrupted can leave this behind.
+            if bytes == ClientEnrollment.downgradeGuard { return nil }
             let found = try bytes.map { try JSONCoding.decode(SiteEnrollment.self, from: $0) }
             if found?.version ?? currentVersion == currentVersion { return found }
         } catch let error as TextFileError {
@@ -91,7 +93,7 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
     /// Throws if no node could start with the settings of this enrollment.
     package func validate() throws(ConfigurationError) {
         let environment = ["HOME": "/", "EDGENODE_NODE_LISTEN": "127.0.0.1:0"]
-        _ = try NodeConfiguration.parse("", environment: environment) { _ in self }
+        _ = try NodeConfiguration.parse("", environment: environment, enrollment: { _ in self })
     }
 
     static func corruption(in dataDirectory: String) -> ConfigurationError {

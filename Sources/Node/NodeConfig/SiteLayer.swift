@@ -38,7 +38,7 @@ struct SiteLayer {
         sources: OwnSources?, hasListen: Bool
     ) {
         switch state {
-        case .absent: return nil
+        case .absent, .client, .corruptClient: return nil
         case .corrupt:
             source = "in place of the site's corrupt profile"
             // This reserved name never resolves, so the node acts as if its link were down. Without a parent, it would
@@ -175,25 +175,5 @@ struct SiteLayer {
             // The other nodes may serve all of their private content without a login.
             members.append(Member(key: node.key, address: address, isPrivate: !hasOwnSources))
         }
-    }
-}
-
-/// Each function returns nil for a key that is to be left out.
-extension TOMLNode.Value {
-    fileprivate static func strings(_ texts: [String]?) -> Self? {
-        texts.map { .list($0.map { TOMLNode(value: .string($0)) }) }
-    }
-
-    fileprivate static func tables(_ tables: [Self?]) -> Self? {
-        tables.isEmpty ? nil : .list(tables.compactMap(\.self).map { TOMLNode(value: $0) })
-    }
-
-    /// The position of a key stands in for its line, by which `config show` sorts.
-    fileprivate static func table(of entries: KeyValuePairs<String, Self?>) -> Self? {
-        var table: [String: TOMLNode] = [:]
-        for (index, entry) in entries.enumerated() {
-            table[entry.key] = entry.value.map { TOMLNode(value: $0, line: index + 1) }
-        }
-        return table.isEmpty ? nil : .table(table)
     }
 }

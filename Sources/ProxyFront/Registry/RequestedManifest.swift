@@ -60,6 +60,7 @@ struct RequestedManifest: RegistryResource {
     }
 
     func isSilent(since start: ContinuousClock.Instant) async -> Bool {
+        if let direct = (source as? RegistryClient)?.direct { return await direct.isSilent(since: start) }
         guard isAlwaysRevalidated, let connections = source as? any RegistryConnections else { return false }
         return await connections.connection(to: repository.registry)?.isUnresponsive(since: start) ?? false
     }

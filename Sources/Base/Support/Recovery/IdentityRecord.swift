@@ -25,9 +25,15 @@ package struct IdentityRecord: Sendable, Equatable {
         dataDirectory + (isEnrolled ? "/site/" : "/") + fileName
     }
 
+    /// The same holds for a client node and `client/`.
+    package static func clientPath(in dataDirectory: String) -> String {
+        dataDirectory + "/client/" + fileName
+    }
+
     /// Returns nil if the data directory has no intact record.
     package static func read(in dataDirectory: String) -> IdentityRecord? {
-        read(from: path(in: dataDirectory, isEnrolled: true))
+        read(from: clientPath(in: dataDirectory))
+            ?? read(from: path(in: dataDirectory, isEnrolled: true))
             ?? read(from: path(in: dataDirectory, isEnrolled: false))
     }
 

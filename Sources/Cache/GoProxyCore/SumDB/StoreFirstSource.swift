@@ -30,7 +30,12 @@ struct StoreFirstSource: SumDBSource {
     private func answer(_ path: String, _ limit: Int64) async throws -> (
         metadata: UpstreamMetadata, bytes: [UInt8]
     ) {
-        guard parents.isEmpty else { return try await parentsAnswer(path, limit) }
+        if !parents.isEmpty {
+            do throws(UpstreamFailure) { return try await parentsAnswer(path, limit) } catch {
+                // A client node asks the database itself if its site cannot.
+                guard error.isOfSite, error.permitsNext(true) else { throw error }
+            }
+        }
         var request = UpstreamRequest(upstream.base.appending(path), limit: limit)
         request.timeout = responseTimeout
         request.restDeadline = relays.isEmpty ? pool.restDeadline : nil
@@ -48,7 +53,7 @@ struct StoreFirstSource: SumDBSource {
 
     private func parentsAnswer(
         _ path: String, _ limit: Int64
-    ) async throws -> (metadata: UpstreamMetadata, bytes: [UInt8]) {
+    ) async throws(UpstreamFailure) -> (metadata: UpstreamMetadata, bytes: [UInt8]) {
         let locations = parents.map { Fallback($0, onAnyFailure: true) }
         return try await locations.firstSuccess { parent throws(UpstreamFailure) in
             let location = parent.base.appending("sumdb/\(name)").appending(path)

@@ -21,6 +21,9 @@ public final class RegistryClient: RegistrySource {
     private let pool: UpstreamPool
     private let upstreamMetrics: UpstreamMetricsFamily
     let containerdLogins: ContainerdLogins
+    /// Nil unless this is a client node.
+    package let direct: DirectRegistries?
+    private let directConnections: [RegistryHost: RegistryConnection]
 
     /// Reads the registries' PEM files, which blocks.
     /// - Parameters:
@@ -32,7 +35,7 @@ public final class RegistryClient: RegistrySource {
     package init(
         _ upstreams: [RegistryUpstream], parents: [Upstream] = [], credentials: RegistryCredentials? = nil,
         directory: RegistryDirectory? = nil, containerdLogins: ContainerdLogins = ContainerdLogins(),
-        pool: UpstreamPool,
+        direct: DirectRegistries? = nil, pool: UpstreamPool,
         resolver: any HostResolver = SystemHostResolver(), metrics: RegistryMetricsFamily,
         upstreamMetrics: UpstreamMetricsFamily, logger: Logger
     ) throws(UpstreamClientError) {
@@ -51,6 +54,10 @@ public final class RegistryClient: RegistrySource {
         var connections: [RegistryHost: RegistryConnection] = [:]
         for upstream in upstreams { connections[upstream.host] = try make(upstream) }
         (self.listed, self.make) = (connections, make)
+        var directConnections: [RegistryHost: RegistryConnection] = [:]
+        for upstream in direct?.upstreams ?? [] { directConnections[upstream.host] = try make(upstream) }
+        self.directConnections = directConnections
+        self.direct = direct
         (self.parents, self.directory) = (parents, directory)
         self.pool = pool
         discovered = DiscoveredRegistries(resolver: resolver, logger: logger) { upstream in
@@ -133,9 +140,30 @@ public final class RegistryClient: RegistrySource {
         return connection
     }
 
+    /// The connection that a client node uses while its site is down.
+    private func directConnection(_ repository: Repository) -> RegistryConnection? {
+        direct?.mayRequest(repository) == true ? directConnections[repository.registry] : nil
+    }
+
+    /// Runs `ask` with the repository's connection, and with its direct one if that of a client node's site fails.
+    private func withConnection<Value>(
+        _ repository: Repository, _ ask: (RegistryConnection) async throws(UpstreamFailure) -> Value
+    ) async throws(UpstreamFailure) -> Value {
+        let usual = try connection(repository)
+        guard let direct, let other = directConnection(repository) else { return try await ask(usual) }
+        return try await direct.answer { () throws(UpstreamFailure) in
+            try await ask(usual)
+        } orElse: { () throws(UpstreamFailure) in
+            try await ask(other)
+        }
+    }
+
     // MARK: RegistrySource
 
-    public func isAsked(_ registry: RegistryHost) -> Bool { connection(registry)?.isAsked ?? false }
+    public func isAsked(_ registry: RegistryHost) -> Bool {
+        // A client node's site is always asked, because its transport fails at once during an outage.
+        direct != nil || connection(registry)?.isAsked == true
+    }
 
     public func head(
         _ reference: ManifestReference, of repository: Repository, accept: [String],
@@ -143,9 +171,14 @@ public final class RegistryClient: RegistrySource {
     ) async throws(UpstreamFailure) -> ManifestMetadata {
         let reply: RegistryConnection.Reply
         do throws(UpstreamFailure) {
-            reply = try await connection(repository).reply(
-                to: Self.ask(.head, reference, repository, accept), as: identity)
+            reply = try await withConnection(repository) { connection throws(UpstreamFailure) in
+                try await connection.reply(to: Self.ask(.head, reference, repository, accept), as: identity)
+            }
         } catch {
+            // A client node keeps a tag that only its site may have.
+            if direct != nil, error.isNotFound, !error.isOfSite {
+                throw .unable(upstream: repository.registry.text, reason: "it does not have \(reference)")
+            }
             // The refusal may apply only to HEAD, so try GET. A refusal by a token service has no content
             // type.
             guard case .refused(let refusal) = error, [400, 403, 405, 501].contains(refusal.status),
@@ -173,7 +206,15 @@ public final class RegistryClient: RegistrySource {
         _ reference: ManifestReference, of repository: Repository, accept: [String],
         as identity: UpstreamIdentity
     ) async throws(UpstreamFailure) -> (metadata: ManifestMetadata, bytes: [UInt8]) {
-        let connection = try connection(repository)
+        try await withConnection(repository) { connection throws(UpstreamFailure) in
+            try await manifest(reference, of: repository, accept: accept, as: identity, over: connection)
+        }
+    }
+
+    private func manifest(
+        _ reference: ManifestReference, of repository: Repository, accept: [String],
+        as identity: UpstreamIdentity, over connection: RegistryConnection
+    ) async throws(UpstreamFailure) -> (metadata: ManifestMetadata, bytes: [UInt8]) {
         let ask = Self.ask(.manifest, reference, repository, accept)
         var failure: UpstreamFailure?
         // Try the endpoints one by one, so that a mismatch at one does not prevent trying the next.
@@ -224,10 +265,18 @@ public final class RegistryClient: RegistrySource {
     public func headBlob(
         _ digest: Digest, of repository: Repository, as identity: UpstreamIdentity
     ) async throws(UpstreamFailure) -> BlobMetadata {
+        try await withConnection(repository) { connection throws(UpstreamFailure) in
+            try await headBlob(digest, of: repository, as: identity, over: connection)
+        }
+    }
+
+    private func headBlob(
+        _ digest: Digest, of repository: Repository, as identity: UpstreamIdentity,
+        over connection: RegistryConnection
+    ) async throws(UpstreamFailure) -> BlobMetadata {
         let ask = UpstreamRegistryRequest(
             kind: .head, repository: repository.name, resource: "blobs/\(digest)",
             limit: RegistryBlobSource.limit)
-        let connection = try connection(repository)
         let reply: RegistryConnection.Reply
         do throws(UpstreamFailure) { reply = try await connection.reply(to: ask, as: identity) } catch {
             // Some registries, such as public.ecr.aws, reject every blob HEAD with these statuses, so try
@@ -247,24 +296,34 @@ public final class RegistryClient: RegistrySource {
     public func blob(
         _ digest: Digest, of repository: Repository, as identity: UpstreamIdentity
     ) -> [any BodySource] {
+        func sources(of connection: RegistryConnection) -> [RegistryBlobSource] {
+            connection.endpoints.map { endpoint in
+                RegistryBlobSource(
+                    connection: connection, endpoint: endpoint, digest: digest, repository: repository.name,
+                    identity: identity)
+            }
+        }
         guard let connection = connection(repository.registry) else { return [] }
-        return connection.endpoints.map { endpoint in
-            RegistryBlobSource(
-                connection: connection, endpoint: endpoint, digest: digest, repository: repository.name,
-                identity: identity)
+        guard let direct, let other = directConnection(repository) else { return sources(of: connection) }
+        return sources(of: connection).map {
+            SiteBlobSource(site: $0, direct: sources(of: other), registries: direct)
         }
     }
 
     public func tags(
         of repository: Repository, as identity: UpstreamIdentity
     ) async throws(UpstreamFailure) -> RegistryList<String> {
-        try await connection(repository).tags(of: repository.name, as: identity)
+        try await withConnection(repository) { connection throws(UpstreamFailure) in
+            try await connection.tags(of: repository.name, as: identity)
+        }
     }
 
     public func referrers(
         of digest: Digest, in repository: Repository, as identity: UpstreamIdentity
     ) async throws(UpstreamFailure) -> RegistryList<Descriptor> {
-        try await connection(repository).referrers(of: digest, in: repository.name, as: identity)
+        try await withConnection(repository) { connection throws(UpstreamFailure) in
+            try await connection.referrers(of: digest, in: repository.name, as: identity)
+        }
     }
 
     private static func ask(

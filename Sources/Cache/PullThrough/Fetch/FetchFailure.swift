@@ -78,6 +78,8 @@ extension UpstreamFailure {
     /// Whether this is a transient error from a reachable server, as opposed to an unreachable server.
     package var isHiccup: Bool {
         switch self {
+        // The clients of a client node fall back to the upstream sooner than a retry succeeds.
+        case .refused where isOfSite: false
         // A node that forwards an error has already retried.
         case .refused(let refusal): refusal.status >= 500 && !refusal.isSecondHand || requestedTimeout != nil
         case .cutShort: true

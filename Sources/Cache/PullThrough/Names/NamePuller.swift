@@ -129,6 +129,8 @@ package final class NamePuller: Sendable {
         }
         let verdict = resource.verdict(of: failure)
         var suspected: UntrustedHolders?
+        // The site's nodes decide what a client node may serve.
+        if case .upstream(.refused(let refusal)) = failure, refusal.isDenialBySite { return .failed(failure) }
         if let answer = await substitute(
             for: resource, cached, plan, verdict, "\(failure)", asNode: reply.requester == .node, &suspected)
         {

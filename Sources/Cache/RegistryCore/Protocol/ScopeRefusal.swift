@@ -23,7 +23,7 @@ package enum ScopeRefusal {
     /// Recognizes a refusal that has only a message: that of a parent of release 0.5.0 or earlier, and that of a
     /// module, whose protocol has no other place for it.
     package static func isStated(in message: String) -> Bool {
-        message.contains(" is outside the scope of site ")
+        message.contains(UpstreamErrorResponse.scopeNotice)
     }
 }
 

@@ -47,6 +47,10 @@ package struct ClientProfile: Codable, Sendable, Equatable {
     package var settings: [SettingsLayer] = []
     /// The registries and modules that this client node may use.
     package var setup: ClientSetupInfo
+    /// The modules that each checksum database of `setup` covers, by its name. One without an entry covers all.
+    package var sumDatabasePatterns: [String: [String]]?
+    /// The UDP port on which the sender answers a `MemberQuery`.
+    package var discoveryPort: Int?
 
     package init(
         site: String, tag: ClientTag, certificate: String, login: String, sender: String,
@@ -66,6 +70,7 @@ package struct ClientProfile: Codable, Sendable, Equatable {
         hashed.certificate = ""
         hashed.login = ""
         hashed.sender = ""
+        hashed.discoveryPort = nil
         return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))
     }
 }

@@ -4,6 +4,8 @@ import Logging
 import NodeConfig
 import Support
 
+import class FoundationEssentials.FileManager
+
 /// Reads and writes a node's key, enrollment and learned names, so that they stay consistent after a crash and survive
 /// one damaged file (Sources/Node/resources.md). All methods block.
 ///
@@ -22,9 +24,17 @@ package struct IdentityFiles: Sendable {
         var keyBytes: [UInt8]? { enrolledKey ?? key.bytes }
     }
 
+    /// The fields that both kinds of enrollment have.
+    private struct Join: Decodable {
+        let id: String
+        let key: String
+    }
+
     private let folder: DataDirectory
     private let logger: Logger?
     private var site: SiteEnrollment.Files { SiteEnrollment.Files(dataDirectory: folder.path) }
+    private var client: ClientEnrollment.Files { ClientEnrollment.Files(dataDirectory: folder.path) }
+    private var isClientNode: Bool { ClientEnrollment.exists(in: folder.path) }
 
     /// - Parameter logger: receives a message for each repair.
     package init(_ folder: DataDirectory, logger: Logger? = nil) {
@@ -37,7 +47,7 @@ package struct IdentityFiles: Sendable {
     package var keyBytes: [UInt8]? { locked { read().keyBytes } }
 
     /// The same for `site/enrollment.json`.
-    package var enrollmentBytes: [UInt8]? { locked { read().enrollment.bytes } }
+    package var enrollmentBytes: [UInt8]? { locked { isClientNode ? nil : read().enrollment.bytes } }
 
     /// Describes the files that `repair` would replace.
     package var damage: [String] {
@@ -85,12 +95,15 @@ package struct IdentityFiles: Sendable {
         let keyCopy = exists(folder.key) || isKeyInUse(record) ? record.key : nil
         var state = State(
             key: RecoverableFile(folder.key, copy: keyCopy) { id(ofKey: $0) != nil },
-            enrollment: SiteEnrollment.file(in: folder.path, copy: record.enrollment),
+            enrollment: isClientNode
+                ? ClientEnrollment.file(in: folder.path, copy: record.enrollment)
+                : SiteEnrollment.file(in: folder.path, copy: record.enrollment),
             names: names(copy: record.names))
         guard let bytes = state.enrollment.bytes,
-            let enrollment = try? JSONCoding.decode(SiteEnrollment.self, from: bytes)
+            let enrollment = try? JSONCoding.decode(Join.self, from: bytes)
         else { return state }
-        let pendingFile = site.pendingKey(id: enrollment.id)
+        let pendingFile =
+            isClientNode ? client.pendingKey(id: enrollment.id) : site.pendingKey(id: enrollment.id)
         let pending = try? StateFile(pendingFile).read()
         if id(ofKey: state.key.bytes) != enrollment.key {
             state.enrolledKey = [pending, record.key].compactMap(\.self).first {
@@ -143,6 +156,58 @@ package struct IdentityFiles: Sendable {
         }
     }
 
+    /// Saves the enrollment of a client node, and switches to its key if that is pending.
+    /// - Parameter isRefresh: saves only its profile and addresses, and only if the current enrollment has the same key.
+    /// - Returns: whether it was saved.
+    package func save(_ enrollment: ClientEnrollment, isRefresh: Bool) throws -> Bool {
+        try locked {
+            var next = enrollment
+            if isRefresh {
+                guard let saved = try ClientEnrollment.read(in: folder.path), saved.key == enrollment.key
+                else {
+                    return false
+                }
+                next = saved
+                next.profile = enrollment.profile
+                next.addresses = enrollment.addresses
+                if next == saved { return true }
+            } else {
+                try installDowngradeGuard()
+            }
+            let bytes = try JSONCoding.encode(next)
+            try StateFile(client.enrollment).write(bytes)
+            synchronize { $0.enrollment = bytes }
+            return true
+        }
+    }
+
+    /// Deletes a client node's enrollment, key and learned names. After a crash, the node either has all of them, or is no
+    /// client node and has none.
+    package func removeClientEnrollment() throws {
+        try locked {
+            // The record in `client/` restores these files for as long as that directory exists.
+            for path in [folder.key, folder.names, IdentityRecord.path(in: folder.path, isEnrolled: false)] {
+                try remove(path)
+            }
+            let discarded = client.directory + ".left"
+            try remove(discarded)
+            try FileManager.default.moveItem(atPath: client.directory, toPath: discarded)
+            try remove(discarded)
+            try remove(site.enrollment)
+            rmdir(site.directory)
+        }
+    }
+
+    private func remove(_ path: String) throws {
+        if exists(path) { try FileManager.default.removeItem(atPath: path) }
+    }
+
+    private func installDowngradeGuard() throws {
+        let file = StateFile(site.enrollment)
+        guard (try? file.read()) != ClientEnrollment.downgradeGuard else { return }
+        try file.write(ClientEnrollment.downgradeGuard)
+    }
+
     package func save(_ names: LearnedNames) throws {
         let bytes = try names.encoded()
         try locked {
@@ -163,6 +228,8 @@ package struct IdentityFiles: Sendable {
                 "failed to save the key that joined the site; its copy is used instead",
                 metadata: ["reason": "\(error)"])
         }
+        // Only an earlier release needs the file, and the next repair tries again.
+        if isClientNode { try? installDowngradeGuard() }
         do { try updateRecord(state) } catch {
             logger?.warning(
                 "failed to save a copy of the node's key, enrollment and learned names",
@@ -172,7 +239,10 @@ package struct IdentityFiles: Sendable {
 
     private func installEnrolledKey(_ state: State) throws {
         if let key = state.enrolledKey {
-            if let previous = state.key.bytes { try StateFile(site.previousKey).write(previous) }
+            // A client node must not keep a key with which it could speak for another node.
+            if let previous = state.key.bytes, !isClientNode {
+                try StateFile(site.previousKey).write(previous)
+            }
             try StateFile(folder.key).write(key)
             logger?.notice("replaced \(folder.key) with the key that joined the site")
         }
@@ -184,13 +254,17 @@ package struct IdentityFiles: Sendable {
         (record.key, record.enrollment) = (state.keyBytes, state.enrollment.bytes)
         (record.names, record.isMember) = (state.names.bytes, isMember)
         let isEnrolled = record.enrollment != nil || exists(site.enrollment)
-        let path = IdentityRecord.path(in: folder.path, isEnrolled: isEnrolled)
+        let path =
+            isClientNode
+            ? IdentityRecord.clientPath(in: folder.path)
+            : IdentityRecord.path(in: folder.path, isEnrolled: isEnrolled)
         let saved = IdentityRecord.read(from: path)
         if record != saved ?? IdentityRecord() {
             try record.write(to: path)
             if saved == nil { logger?.notice("created \(path), which was missing or damaged") }
         }
-        unlink(IdentityRecord.path(in: folder.path, isEnrolled: !isEnrolled))
+        let others = [true, false].map { IdentityRecord.path(in: folder.path, isEnrolled: $0) }
+        for other in others where other != path { unlink(other) }
     }
 
     private func exists(_ path: String) -> Bool {

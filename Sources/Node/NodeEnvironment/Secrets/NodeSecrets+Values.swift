@@ -24,6 +24,7 @@ extension NodeSecrets {
         if let enrollment = configuration.enrollment {
             values += [enrollment.login, enrollment.profile.secret]
         }
+        if let profile = configuration.clientProfile { values.append(profile.login) }
         return values
     }
 

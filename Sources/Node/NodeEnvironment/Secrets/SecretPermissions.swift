@@ -11,7 +11,9 @@ import class FoundationEssentials.FileManager
 /// It also removes that access from its own files when it starts. All methods block.
 package struct SecretPermissions {
     /// The node's own entries in the data directory, which may be shared with other files.
-    private static let directories: Set = ["cluster", "tls", "site", "fleet", "identity", "webhooks"]
+    private static let directories: Set = [
+        "cluster", "tls", "site", "client", "fleet", "identity", "webhooks",
+    ]
     private static let prefixes = [
         "node.key", "identity.copy", "names.json", "run.json", "push-logins.json",
         "verified-credentials.json",

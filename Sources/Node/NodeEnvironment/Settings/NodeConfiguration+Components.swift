@@ -17,7 +17,8 @@ import Upstream
 
 extension NodeConfiguration {
     package var deltaSettings: DeltaSettings {
-        DeltaSettings(isEnabled: bandwidth.usesDeltas, isMetered: bandwidth.isMetered)
+        // On a LAN, a delta costs a client node more than it saves.
+        DeltaSettings(isEnabled: bandwidth.usesDeltas && !mode.isClientNode, isMetered: bandwidth.isMetered)
     }
 
     /// The age limit for entries of `PersistentNegativeCache`. Names that builds need are used again;

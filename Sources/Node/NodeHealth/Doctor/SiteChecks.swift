@@ -17,7 +17,7 @@ package struct SiteChecks {
         switch configuration.mode.site {
         case .absent: pendingToken
         case .enrolled(let enrollment): findings(for: enrollment)
-        case .corrupt: configuration.siteProblems.map { Finding("site", $0) }
+        case .corrupt, .client, .corruptClient: configuration.siteProblems.map { Finding("site", $0) }
         }
     }
 

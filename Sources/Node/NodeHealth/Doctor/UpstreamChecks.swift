@@ -34,6 +34,8 @@ package enum UpstreamChecks {
                 case .url(let upstream), .enrollment(let upstream, _):
                     findings += await parents.findings(upstream)
                 case .cluster: findings.append(cluster(configuration))
+                // `SiteChecks` asks the site's nodes.
+                case .site: break
                 }
             }
             let locations = try upstreams(configuration, secrets)

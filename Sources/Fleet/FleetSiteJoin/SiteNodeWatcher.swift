@@ -1,0 +1,106 @@
+import FleetModel
+import FleetPlan
+import Logging
+import NodeConfig
+import NodeEnvironment
+import Problems
+import Support
+
+/// The background work of a client node's `SiteNodes`: it searches during an outage, reports the outage, and saves each
+/// profile that a search has brought.
+package struct SiteNodeWatcher: Sendable {
+    private static let statusSource = ProblemSource.site("site's nodes")
+    private static let saveSource = ProblemSource.site("client profile")
+    /// How often a removed node asks whether it still is, and how often a failed save is repeated.
+    private static let slowInterval = Duration.seconds(60)
+
+    private let nodes: SiteNodes
+    private let logger: Logger
+
+    package init(_ nodes: SiteNodes, logger: Logger) {
+        self.nodes = nodes
+        self.logger = logger
+    }
+
+    /// Runs until the task is cancelled.
+    /// - Parameters:
+    ///   - reload: reloads the configuration, and with it the saved profile.
+    ///   - onChange: is called when the client node starts to use another node.
+    package func run(
+        configuration: @Sendable () -> NodeConfiguration, reload: @Sendable () async throws -> Void,
+        onChange: @Sendable () -> Void
+    ) async {
+        guard configuration().clientEnrollment != nil else { return }
+        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(10))
+        var previous = SiteNodeSelection.Status.unknown
+        await nodes.search()
+        while !Task.isCancelled {
+            let current = nodes.selection.value
+            report(current)
+            var pause: Duration?
+            switch current.status {
+            case .connected(let address):
+                if current.status != previous {
+                    logger.notice("using a node of the site", metadata: ["address": "\(address)"])
+                    onChange()
+                }
+                backoff = Backoff(initial: .seconds(1), maximum: .seconds(10))
+                if await !save(current.enrollment, over: configuration(), reload: reload) {
+                    pause = Self.slowInterval
+                }
+            case .unknown, .unreachable: pause = backoff.next()
+            case .removed: pause = Self.slowInterval
+            }
+            previous = current.status
+            func hasChanged(_ next: SiteNodeSelection) -> Bool {
+                next.status != current.status || next.enrollment != current.enrollment
+            }
+            guard let next = try? await nodes.selection.wait(within: pause, until: hasChanged) else { return }
+            if !hasChanged(next) { await nodes.search() }
+        }
+    }
+
+    private func report(_ selection: SiteNodeSelection) {
+        let site = selection.enrollment?.profile.site ?? ""
+        let problem: Problem? =
+            switch selection.status {
+            case .unreachable(let reason): Problem(.clientSiteUnreachable, subject: site, ["reason": reason])
+            case .removed: Problem(.clientNodeRemoved, subject: site)
+            case .unknown, .connected: nil
+            }
+        logger.problems.set(problem, for: Self.statusSource)
+    }
+
+    /// Returns whether the profile is saved and active.
+    private func save(
+        _ enrollment: ClientEnrollment?, over active: NodeConfiguration,
+        reload: @Sendable () async throws -> Void
+    ) async -> Bool {
+        do {
+            if try await enrollment?.saveProfile(over: active) == .needsReload { try await reload() }
+            logger.problems.set(nil, for: Self.saveSource)
+            return true
+        } catch {
+            if !Task.isCancelled {
+                logger.problems.set(
+                    Problem(.clientProfileUnsaved, ["reason": "\(error)"]), for: Self.saveSource)
+            }
+            return false
+        }
+    }
+}
+
+extension ClientEnrollment {
+    /// Saves the profile and the addresses, unless the node could not start with them.
+    /// - Parameter active: the configuration of the running node.
+    func saveProfile(over active: NodeConfiguration) async throws -> ProfileResult {
+        let isSaved = try await StateFile.onThread {
+            try validate()
+            return try IdentityFiles(DataDirectory(active.node.dataDirectory)).save(self, isRefresh: true)
+        }
+        guard isSaved else { return .saved(hash: nil) }
+        let isActive =
+            active.clientProfile?.hash == profile.hash && active.clientProfile?.login == profile.login
+        return isActive ? .saved(hash: profile.hash) : .needsReload
+    }
+}
