@@ -78,6 +78,8 @@ struct ConfigurationSource: Sendable {
             reader = ConfigurationReader(document, environment: overrides, permitted: permitted)
             configuration = NodeConfiguration(reader, environment: environment)
             configuration.siteConflicts = layer.conflicts
+            // `registry.public` only limits the registries that a client node contacts itself.
+            configuration.registry.takesOthers = true
         }
         for issue in kept where !reader.issues.contains(issue) {
             reader.report(issue.source, issue.key, issue.message)
