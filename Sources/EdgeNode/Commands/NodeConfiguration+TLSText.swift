@@ -43,9 +43,14 @@ extension NodeConfiguration {
     /// Returns the lines that tell how to connect a client to an enrolled node.
     func siteClientInstructions() throws -> [String] {
         guard let access = clientAccess, let origin = secureOrigin else {
-            return ["", "On each client, run: curl -fsS https://HOST:PORT/client-config | sudo sh"]
+            return packageClientInstructions + [
+                "On each client without the package, run: curl -fsS https://HOST:PORT/client-config | sudo sh"
+            ]
         }
-        var lines = ["", "On each client of this site, run:", "  " + access.clientCommand]
+        var lines =
+            packageClientInstructions + [
+                "On each client without the package, run:", "  " + access.clientCommand,
+            ]
         if origin.isLoopback, !node.listen.allSatisfy(\.isLoopback) {
             lines.append(
                 "The certificate has no private address of this machine. For other machines, see \"Other addresses\" in docs/sites.md."
@@ -74,15 +79,17 @@ extension NodeConfiguration {
             "valid until  " + isoTime(certificate.expiry),
             "plain HTTP   " + (https.allowsHTTP ? "allowed; end it with tls.allow_http = false" : "refused"),
         ]
-        guard tls == nil, let authority = tlsDirectory.authority else { return lines }
+        guard tls == nil, let authority = tlsDirectory.authority else {
+            return lines + packageClientInstructions
+        }
         let missing = uncertified(ownHosts)
         if !missing.isEmpty { lines.append("not covered  \(missing.listed); \(missingNameRemedy)") }
         if node.listen.allSatisfy(\.isLoopback) {
             lines.append("note         only this machine can connect; set node.listen = [\"0.0.0.0:4890\"]")
         }
         if case .enrolled = mode.site { return lines + (try siteClientInstructions()) }
-        return lines + [
-            "", "On each client, install the CA and the settings. The pin verifies this node:",
+        return lines + packageClientInstructions + [
+            "On each client without the package, install the CA and the settings. The pin verifies this node:",
             "  " + access.clientCommand,
             "Only on sites where you set upstream.parent by hand:",
             "  sudo edgenode tls trust \(origin) --fingerprint \(authority.fingerprint)",

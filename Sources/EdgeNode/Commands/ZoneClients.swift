@@ -13,11 +13,13 @@ struct ZoneClients {
     let command: String
     /// Configures the go command of one user. Nil if the node accepts only HTTPS.
     let goCommand: String?
+    private let packageInstructions: [String]
 
     /// The other nodes' port for clients is assumed to be this node's.
     /// - Parameter seeds: the nodes to list if the node knows no member yet.
     init(_ outcome: ClusterStart.Outcome, seeds: [String] = []) {
         let configuration = outcome.configuration
+        packageInstructions = configuration.packageClientInstructions
         if configuration.refusesHTTP, let access = configuration.clientAccess {
             (command, goCommand) = (access.clientCommand, nil)
             return
@@ -49,8 +51,10 @@ struct ZoneClients {
     }
 
     var lines: [String] {
-        ["", "On each client, configure docker, containerd or podman:", "  " + command]
-            + (goCommand.map { ["As each user of go:", "  " + $0] } ?? [])
+        packageInstructions + [
+            "On each client without the package, configure docker, containerd or podman:", "  " + command,
+        ]
+            + (goCommand.map { ["As each user of go there:", "  " + $0] } ?? [])
     }
 
     /// The host at which other machines reach this node's HTTP server. Nil if the machine has no address.
