@@ -292,6 +292,12 @@ let fleet: [Target] = [
             "Problems",
         ], compact),
     library(
+        "ClientAdmission",
+        [
+            "Support", "HTTPFront", "Gossip", "PeerExchange", "PullThrough", "Access", "FleetModel",
+            "NodeConfig", "NodeCluster", "ClientConfig", "Logging", "NIOCore",
+        ], compact),
+    library(
         "HeadOfficeChart",
         [
             "Support", "AutoTLS", "Certificates", "FleetModel", "FleetHeadOffice", "NodeConfig",
@@ -405,7 +411,7 @@ let topLevel: [Target] = [
         [
             "OperatorAPI",
             "FleetUpgrade", "PeerExchange", "Problems",
-            "HeadOfficeChart",
+            "HeadOfficeChart", "ClientAdmission",
             "HeadOfficeSetup",
             "SiteClients", "FetchPlanning",
             "ClientProxy",

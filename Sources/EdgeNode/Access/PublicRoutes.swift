@@ -12,6 +12,7 @@ enum PublicRoutes {
     private static let paths: Set<String> = [
         "/healthz", "/readyz", ClientSetupInfo.path, ClientSetupInfo.path + "/", JoinRequest.path,
         SiteProfile.path, PollRequest.path, IdentityResponder.path, "/login", NodeAdmission.path,
+        ClientJoinRequest.path, ClientProfile.path,
     ]
     private static let registryLoginPaths: Set<String> = ["/v2", "/v2/", "/v2/token"]
 

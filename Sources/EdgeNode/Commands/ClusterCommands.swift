@@ -1,4 +1,5 @@
 import ArgumentParser
+import FleetModel
 import Glibc
 import Gossip
 import NodeCluster
@@ -88,10 +89,15 @@ struct ClusterInviteCommand: AsyncParsableCommand {
             (cluster.join_token_file). Every member must run version 0.2.0 or later. Revoking the token \
             revokes all nodes that joined with it.
 
+            With --client, the token is for tills, runners and laptops, and admits any number of them. They \
+            become client nodes, which pull through the members and get none of the cluster's secrets. This \
+            needs a running node, but not the root key.
+
             EXAMPLES
               edgenode cluster invite --zone oslo | ssh edge2 edgenode join -
               edgenode cluster invite --role private --role resolver --valid 1h
               edgenode cluster invite --reusable --valid 30d --zone oslo > join.token
+              edgenode cluster invite --client | ssh till1 sudo edgenode join -
             """)
 
     @Option(name: .long, help: "The zone of the new node.") var zone = SetupOptions.Name(
@@ -103,7 +109,9 @@ struct ClusterInviteCommand: AsyncParsableCommand {
     @Option(name: .long, help: "How long the token is valid, such as 7d.") var valid = "7d"
     @Option(
         name: .long,
-        help: "The host:port at which the new node reaches this node. Defaults to cluster.advertise.")
+        help:
+            "The host:port at which the new node reaches this node. Defaults to cluster.advertise, or with --client to node.listen."
+    )
     var address: String?
     @Option(name: .long, help: "The number of tokens to create.") var count = 1
     @Flag(name: .long, help: "Allow any number of nodes to join with the same token.") var reusable =
@@ -113,9 +121,22 @@ struct ClusterInviteCommand: AsyncParsableCommand {
             "Withhold the trust of the new node's zone, so that a second member must confirm its tags and lists."
     )
     var untrusted = false
+    @Flag(help: "Create a token for client nodes.") var client = false
+    @Flag(help: "With --client: print the token, its ID and its expiry as JSON.") var json = false
     @OptionGroup var options: ConfigurationOptions
 
     func run() async throws {
+        if client {
+            guard zone.given == nil, role.isEmpty, count == 1, !untrusted else {
+                throw CommandFailure(
+                    .usage,
+                    "--zone, --role, --count and --untrusted are only for members; for client nodes in another zone, "
+                        + "run this command on a member there")
+            }
+            return try await ClientInvitation(options: options, valid: valid, address: address, json: json)
+                .run()
+        }
+        guard !json else { throw CommandFailure(.usage, "--json requires --client") }
         let location = try ClusterCommandContext(options)
         let seconds = try ClusterCommandContext.tokenLifetime(valid)
         guard count >= 1, count <= 1000 else {
@@ -169,10 +190,12 @@ struct ClusterInviteCommand: AsyncParsableCommand {
 struct ClusterRevokeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke",
-        abstract: "Revoke a cluster member or an invitation.",
+        abstract: "Revoke a cluster member, a client node or a token.",
         discussion: """
             Requires the root key. The revocation list is signed and numbered, and spreads from node to \
-            node while this node is running. Each node enforces the list as soon as it receives it.
+            node while this node is running. Each node enforces the list as soon as it receives it. Revoking \
+            a token also revokes the nodes that joined with it. A name or key prefix means a client node only \
+            if no member has it.
 
             EXAMPLES
               edgenode cluster revoke edge2                a node by its name
@@ -206,7 +229,7 @@ struct ClusterRevokeCommand: AsyncParsableCommand {
         let running = try location.configuration.nodeIfRunning()
         var (serial, node): (InvitationSerial?, NodeID?)
         if let subject {
-            let known = { try await Self.known(to: running) }
+            let known = { try await Self.known(as: subject, to: running) }
             switch try await RevocationSubject(subject, location.admission, known: known) {
             case .node(let found): node = found
             case .invitation(let found): serial = found
@@ -228,15 +251,21 @@ struct ClusterRevokeCommand: AsyncParsableCommand {
                 : "this node will send the revocation list to its peers when it starts")
     }
 
-    /// Returns the nodes that the running node has discovered or rejected.
-    private static func known(to running: NodeClient?) async throws -> [RevocationSubject.Known] {
-        guard let report = try await running?.cluster() else {
+    /// Returns the nodes that the running node has discovered or rejected. If none of them matches, returns the client
+    /// nodes that do. A client node chooses its own name, so it must not make that of a member ambiguous.
+    private static func known(as text: String, to running: NodeClient?) async throws -> [RevocationSubject
+        .Known]
+    {
+        guard let running, let report = try await running.cluster() else {
             throw CommandFailure(
                 .unavailable,
                 "looking up a name or key prefix requires a running node; start the node, or specify the full key"
             )
         }
-        return report.members + (report.refused ?? []).map { .init(node: $0.node) }
+        let members = report.members + (report.refused ?? []).map { .init(node: $0.node) }
+        guard !text.isEmpty, !members.contains(where: { $0.matches(text) }) else { return members }
+        let found = try await running.call(AdminProtocol.findClientNodes, .init(pattern: text))
+        return found.map { .init(node: $0.key, name: $0.name) }
     }
 }
 

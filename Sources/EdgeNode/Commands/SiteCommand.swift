@@ -15,6 +15,7 @@ struct SiteCommand: AsyncParsableCommand {
               sudo edgenode site add 'shop-*' --imaging --valid 90d
               sudo edgenode site add shop-oslo --if-missing --token-file - --json < secret
               sudo edgenode site set shop-oslo --scope rollouts --allow oci/site/tools
+              sudo edgenode site token shop-oslo --client
               sudo edgenode site replace shop-oslo --node oslo-2
             """,
         subcommands: [
@@ -174,13 +175,30 @@ struct SiteCommand: AsyncParsableCommand {
 
     struct Token: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create a token with which more nodes can join a site.")
+            abstract: "Create a token with which more nodes can join a site.",
+            discussion: """
+                With --client, the token is for tills, runners and laptops. They become client nodes, which pull \
+                through the site's nodes and get none of the site's secrets.
+                """)
 
         @Argument(help: "The site's name.") var name: String
+        @Flag(help: "Create a token for client nodes.") var client = false
+        @Option(
+            help: ArgumentHelp(
+                "With --client: where client nodes reach a node of the site, if not at the address that it reports. "
+                    + "May be repeated.", valueName: "host:port"))
+        var address: [String] = []
         @OptionGroup var token: TokenOptions
         @OptionGroup var options: FleetOptions
 
-        func run() async throws { try await options.send(token.applied(to: SiteChange(.token, name))) }
+        func run() async throws {
+            guard client || address.isEmpty else {
+                throw CommandFailure(.usage, "--address requires --client")
+            }
+            var change = try token.applied(to: SiteChange(client ? .clientToken : .token, name))
+            change.addresses = client ? address : nil
+            try await options.send(change)
+        }
     }
 
     struct Revoke: AsyncParsableCommand {
@@ -190,17 +208,25 @@ struct SiteCommand: AsyncParsableCommand {
         )
 
         @Argument(help: "The token, or its ID from edgenode site list.") var token: String
+        @Flag(help: "For a client token: also remove the client nodes that have joined with it.")
+        var withNodes = false
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
+            var change = SiteChange(.revoke, token)
+            change.withNodes = withNodes ? true : nil
             var secret: String?
             if PastedToken.contains(NodeToken.prefix, in: token) {
                 secret = try NodeToken(parsing: token).fields.secret
             } else if PastedToken.contains(SiteToken.prefix, in: token) {
                 secret = try SiteToken(parsing: token).secret
+            } else if PastedToken.contains(ClientToken.prefix, in: token) {
+                let parsed = try ClientToken(parsing: token)
+                change.name = parsed.id?.description ?? ""
+                change.site = parsed.site
             }
-            let id = secret.map { SiteListing.Token.id(hash: SiteToken.hash(of: $0)) }
-            try await options.send(SiteChange(.revoke, id ?? token))
+            if let secret { change.name = SiteListing.Token.id(hash: SiteToken.hash(of: secret)) }
+            try await options.send(change)
         }
     }
 
@@ -225,12 +251,17 @@ struct SiteCommand: AsyncParsableCommand {
             abstract: "Remove a site or one node, and end its access.")
 
         @Argument(help: "The site's name.") var name: String
-        @Option(help: "The name or key of a node to remove. The site stays.") var node: String?
+        @Option(help: "The name or key of a node or client node to remove. The site stays.") var node: String?
+        @Flag(
+            help:
+                "Take --node for a client node, even if it has never reported or has the name of a site's node."
+        )
+        var client = false
         @Flag(help: "Succeed if the site or node is already absent.") var ifExists = false
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            var change = SiteChange(.remove, name)
+            var change = SiteChange(client ? .removeClient : .remove, name)
             change.ifExists = ifExists
             try await options.send(change, node: node)
         }

@@ -51,7 +51,12 @@ enum SiteText {
         case .imaging, .token: return joining(reply, change)
         case .set where !changed: return details(reply)
         case .set: return ["changed site \(change.name)"] + details(reply) + authorityChange(change, reply)
-        case .remove where !changed: return ["\(change.node ?? change.name) is not in the site list"]
+        case .clientToken: return joiningClients(reply)
+        case .remove where !changed, .removeClient where !changed:
+            return ["\(change.node ?? change.name) is not in the site list"]
+        case .remove where reply.removedClientNodes != nil, .removeClient:
+            return (reply.removedClientNodes ?? []).map { "removed client node \($0.name) (\($0.key))" }
+                + ["Each node of \(change.name) refuses it as soon as it has heard from the head office."]
         case .replace:
             return revocations(reply) + joining(reply, change) + [
                 "Clients need no change if the new machine has the old one's address. Those with the relay, which is",
@@ -62,6 +67,7 @@ enum SiteText {
         case .adopt:
             return ["adopted \(pluralize(reply.sites.count, "site"))"] + table(reply.sites.flatMap(\.nodes))
         case .revoke:
+            if let site = reply.clientTokenSite { return clientTokenRevocation(change, site: site) }
             if let key = reply.joinedHeadOfficeNode {
                 return [
                     "revoked token \(change.name); a machine has joined the head office with it, and keeps its keys",
@@ -114,6 +120,27 @@ enum SiteText {
             "\(place), run:", command,
             "The token (ID \(token.id)) is secret\(shown) and expires at \(isoTime(token.expires)).",
         ] + (token.imaging ? [hint] : [])
+    }
+
+    private static func joiningClients(_ reply: SiteListing) -> [String] {
+        guard let text = reply.token, let token = reply.tokens.first else { return [] }
+        return [
+            "On each till, runner or laptop of \(token.site), install edgenode and run:",
+            "  echo \(text) | sudo edgenode join -",
+            "The client token (ID \(token.id)) is secret, is shown only once and expires at \(isoTime(token.expires)).",
+        ]
+    }
+
+    private static func clientTokenRevocation(_ change: SiteChange, site: String) -> [String] {
+        guard change.withNodes != true else {
+            return [
+                "revoked client token \(change.name) of \(site), and removed the client nodes that joined with it"
+            ]
+        }
+        return [
+            "revoked client token \(change.name) of \(site); the client nodes that joined with it stay",
+            "If the token has leaked, remove them too: sudo edgenode site revoke \(change.name) --with-nodes",
+        ]
     }
 
     private static func revocations(_ reply: SiteListing) -> [String] {
@@ -175,7 +202,7 @@ enum SiteText {
                 .plain(heading) { $0.id },
                 .plain("site") { $0.site.isEmpty ? "-" : $0.site },
                 .plain("kind") { kind(of: $0) },
-                .plain("uses") { "\($0.uses)" },
+                .plain("uses") { $0.client == true ? "-" : "\($0.uses)" },
                 .plain("expires") { isoTime($0.expires) },
             ]
         ).paragraph
@@ -183,6 +210,7 @@ enum SiteText {
 
     private static func kind(of token: SiteListing.Token) -> String {
         if let node = token.headOfficeNode { return "head office node \(node)" }
+        if token.client == true { return "client" }
         let uses = token.singleUse ? "single-use" : "reusable"
         return token.imaging ? "imaging, \(uses)" : uses
     }

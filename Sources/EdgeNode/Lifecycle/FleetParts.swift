@@ -26,6 +26,7 @@ struct FleetParts: FleetNode {
     var deltas: DeltaService { persistent.deltas }
     var link: LinkBytes { persistent.bandwidth.link }
     var linkChannel: LinkChannel { persistent.linkChannel }
+    var clientListener: String? { persistent.clientAuthority.ownAddress }
 
     func diagnose(_ query: DiagnosticQuery) async -> DiagnosticAnswer {
         await persistent.diagnostics.answer(query)

@@ -221,6 +221,7 @@ package final class Node: Sendable {
                 configuration.frontConfiguration, reloader.responder(), metrics: parts.metrics.front,
                 accessLog: accessLog)
             reloader.replaceResponders(of: server)
+            await parts.persistent.clientAuthority.serve(on: server)
         } catch {
             await control.shutdown(grace: .zero)
             ControlSocket(in: folder).remove()
@@ -264,6 +265,7 @@ package final class Node: Sendable {
                 group.addTask { await parts.names.run() }
                 group.addTask { await parts.clients.run() }
                 group.addTask { await parts.certificates.run() }
+                group.addTask { await parts.persistent.clientAuthority.run() }
                 group.addTask { await parts.persistent.cluster?.rotation.run() }
                 group.addTask {
                     await parts.persistent.removals.run(

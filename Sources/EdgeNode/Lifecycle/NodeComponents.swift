@@ -4,6 +4,7 @@ import Backup
 import Bandwidth
 import BucketStore
 import ChunkStore
+import ClientAdmission
 import ContentPolicy
 import DeltaTransfer
 import FleetHeadOffice
@@ -151,7 +152,9 @@ final class NodeComponents: Sendable {
                 mirror: DatabaseMirror(store, logger: output.logger("vulndb")),
                 firstSeen: FirstSeenLog(path: folder.firstSeen, logger: output.logger("policy")),
                 audit: audit, logger: output.logger("policy")), bucket: bucket, bucketCache: bucketCache,
-            sites: sites, settings: settings)
+            sites: sites, settings: settings,
+            clientAuthority: ClientNodeAuthority(
+                key: key.id, cluster: cluster, logger: output.logger("clients")))
         do {
             var configuration = configuration
             configuration.inherited = names.table(for: configuration)
@@ -194,6 +197,7 @@ final class NodeComponents: Sendable {
         (self.persistent, self.fleet, self.auditFile) = (persistent, fleet, auditFile)
         self.serving = Mutex(serving)
         persistent.names.follow(serving.configuration, over: serving.transport)
+        persistent.clientAuthority.configure(serving.clientAuthorityEnvironment)
         succeeds.yield(serving)
     }
 
@@ -300,7 +304,10 @@ final class NodeComponents: Sendable {
                     peers: serving.withLock { $0 }.peersReport,
                     backup: BackupResponder(
                         LocalBackupNode(persistent.hosting, pins: fleet.pins, audit: persistent.audit)),
-                    runners: fleet.service.site.runners, others: [persistent.diagnostics.adminHandler],
+                    runners: fleet.service.site.runners,
+                    others: [persistent.diagnostics.adminHandler]
+                        + AdminHandlers.clientNodes(
+                            persistent.clientAuthority, table: fleet.service.site.clientNodes.table),
                     reload: reload))
         ]
     }
@@ -363,6 +370,7 @@ final class NodeComponents: Sendable {
         status.follows(next.upstreams)
         accessProblems.follow(next.configuration, identity: next.clients.accessControls.identity)
         persistent.output.problems.setEnrollment(next.configuration.siteNode)
+        persistent.clientAuthority.configure(next.clientAuthorityEnvironment)
         fleet.configure(next, persistent)
         succeeds.yield(next)
     }

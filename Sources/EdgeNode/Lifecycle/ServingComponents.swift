@@ -2,6 +2,7 @@ import Access
 import Bandwidth
 import BucketStore
 import ChunkStore
+import ClientAdmission
 import ClientConfig
 import ContentAdmin
 import ContentPolicy
@@ -68,6 +69,7 @@ struct PersistentComponents: Sendable {
     let bucketCache: BucketCache?
     let sites: InventoryStore
     let settings: SettingsStore
+    let clientAuthority: ClientNodeAuthority
 
     var store: ChunkStore { coordinator.store }
     /// The prefix of the node's key, by which other nodes identify it.
@@ -159,6 +161,7 @@ struct ServingComponents: Sendable {
     ) async throws {
         let (accessControls, output, audit) = (clients.accessControls, persistent.output, persistent.audit)
         accessControls.access.connect(sites: persistent.sites)
+        accessControls.access.connect(clientNodes: persistent.clientAuthority)
         enrollment = EnrollmentService(configuration, over: persistent)
         nodeTokens = NodeTokenService(configuration, cluster: persistent.cluster)
         await nodeTokens.hashStoredSecrets(logger: output.logger("fleet"))
@@ -242,6 +245,10 @@ struct ServingComponents: Sendable {
         _ = await (images, hosting, deltas)
     }
 
+    var clientAuthorityEnvironment: ClientNodeAuthority.Environment {
+        .init(configuration, setup: clientOffer, access: clients.accessControls.access)
+    }
+
     /// Nil if the node is not in a cluster.
     var peersReport: PeersReport? {
         persistent.cluster.map {
@@ -277,6 +284,7 @@ struct ServingComponents: Sendable {
         var others = OperatorDispatcher.routes(
             operatorHandlers(fleet) + [scan.reportHandler], access: access, audit: persistent.audit)
         others += sites.routes + [readinessRoute(fleet, isForMembers: false)]
+        others += ClientAdmissionResponder(persistent.clientAuthority, audit: persistent.audit).routes
         others.append(DiagnosticAnswerResponder.route(fleet.service))
         others.append(
             NodeAdmissionResponder.route(
@@ -315,7 +323,7 @@ struct ServingComponents: Sendable {
             RolloutRoutes.handlers(service),
             SiteRoutes.handlers(
                 enrollment, nodeTokens: nodeTokens, candidates: service.candidates(ofSite:),
-                reports: service.reports(ofSites:)),
+                reports: service.reports(ofSites:), clientNodes: { _ in [] }),
             SettingsRoutes.handlers(enrollment, reports: service.reports(ofSites:)),
             DiagnosticRoutes.handlers(service),
             ContentRoutes.handlers(contents, access: access),
@@ -347,6 +355,11 @@ struct ServingComponents: Sendable {
             .exact(PlatformResponder.path), about: "the platforms of a node's clients",
             PlatformResponder(fleet.clients))
         var common = [sync, claims, platforms] + (identity?.nodeRoutes ?? [])
+        common.append(
+            Router.Route(
+                .exact(MemberQuery.path), about: "a member's client listener and client nodes",
+                MemberQueryResponder(persistent.clientAuthority, table: fleet.service.site.clientNodes.table))
+        )
         common += DiagnosticPeerResponder.memberRoutes(fleet.service)
         common.append(readinessRoute(fleet, isForMembers: true))
         guard configuration.cluster.isParent else { return common }

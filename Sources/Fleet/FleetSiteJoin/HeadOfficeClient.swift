@@ -155,6 +155,9 @@ package struct HeadOfficeClient: Sendable {
         var next = enrollment
         next.profile = current
         next.profile.additions = current.additions ?? enrollment.profile.additions
+        // A head office that was restored from an old backup must not readmit a client node.
+        let revocations = enrollment.profile.clientRevocations
+        next.profile.clientRevocations = current.clientRevocations?.union(revocations) ?? revocations
         if current.parents != enrollment.profile.parents {
             var isReachable = current.parents.contains(parent)
             if !isReachable {

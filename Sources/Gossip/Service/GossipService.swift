@@ -246,6 +246,22 @@ public final class GossipService: Sendable {
     /// Returns the members whose certificates stay valid if the root key is rotated now.
     package func membersToCarry() async -> CarriedMembers { await onLoop { $0.core.cluster.carried } }
 
+    /// Returns the revocation list, and the known members that it revokes by their key or their invitation. This node
+    /// may be among them.
+    package func revoked() async -> (list: RevocationList?, members: Set<NodeID>) {
+        await onLoop { running in
+            guard let list = running.core.cluster.trust.revocations else { return (nil, []) }
+            let keys = Set(list.keys)
+            let serials = Set(list.serials)
+            let records = running.core.cluster.members.map(\.certifiedRecord) + [running.core.certifiedRecord]
+            let revoked = records.filter { certified in
+                keys.contains(certified.record.node)
+                    || certified.certificate.map { serials.contains($0.serial) } == true
+            }
+            return (list, Set(revoked.map(\.record.node)))
+        }
+    }
+
     /// Replaces the static member list, in a cluster that uses one.
     public func setStaticMembers(_ members: [StaticMember]) { loop.execute { self.input(.members(members)) } }
 

@@ -42,7 +42,8 @@ extension GoModuleResponder {
             guard let route = try ZipDeltaRoute(zip, query: request.query ?? "") else { return nil }
             let context = Caller.client(request).context(revalidates: false)
             let requester: DeltaRequester =
-                admission.user == nil ? .anonymous(address: request.client) : .authenticated
+                admission.user == nil || admission.isClientNode
+                ? .anonymous(address: request.client) : .authenticated
             // A client can read a delta without having asked for the description.
             let isAudited =
                 switch route {

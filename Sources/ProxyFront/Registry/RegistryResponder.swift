@@ -273,7 +273,8 @@ public final class RegistryResponder: Responder {
         return admitted(request, to: .repository(repository), route.namespace) { admission in
             Answer.later {
                 let requester: DeltaRequester =
-                    admission.user == nil ? .anonymous(address: request.client) : .authenticated
+                    admission.user == nil || admission.isClientNode
+                    ? .anonymous(address: request.client) : .authenticated
                 let response = await deltas.answer(route, in: repository, request, for: requester)
                 return self.withRegistryHeaders(
                     response, namespace: route.namespace ?? repository.registry.text)

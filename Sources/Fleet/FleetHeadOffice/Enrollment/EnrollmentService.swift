@@ -108,6 +108,7 @@ package final class EnrollmentService: Sendable {
         let (base, index) = try await baseProfile(ofNode: key)
         var profile = completing(base, ofNode: key, from: index)
         profile.removedNodes = index.removedNodes(of: base.site)
+        profile.clientRevocations = index.clientRevocations(ofSite: base.site.id)
         return profile
     }
 
@@ -199,6 +200,7 @@ package final class EnrollmentService: Sendable {
                 sites: id.map { [$0] } ?? Array(index.inventory.sites.keys),
                 tokens: Array((id.map(index.tokens) ?? index.inventory.tokens).keys), in: index, now: Self.now
             )
+            listing.addClientTokens(ofSites: id.map { [$0] }, in: index, now: Self.now)
             if name != nil { listing.addPins(from: index) }
             return listing.applying(office.defaultScope)
         }

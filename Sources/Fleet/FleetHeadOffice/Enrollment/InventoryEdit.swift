@@ -4,8 +4,6 @@ import Support
 
 /// Checks an operator's change against the inventory, and computes the records to save.
 struct InventoryEdit {
-    private static let day: Int64 = 86_400
-
     private(set) var records = Inventory()
     /// Lacks the sites and tokens, which are listed after the records are saved.
     private(set) var reply = SiteListing()
@@ -27,6 +25,7 @@ struct InventoryEdit {
         case .add: try add(isReported: !reports.isEmpty)
         case .adopt: try adopt(reports, candidates: candidates)
         case .revoke: try revokeToken()
+        case .clientToken, .removeClient: throw CommandFailure(.software, "this change concerns client nodes")
         case .imaging:
             guard MemberRecord.isName(String(change.name.map { "*?".contains($0) ? "x" : $0 })) else {
                 throw CommandFailure(
@@ -134,7 +133,8 @@ struct InventoryEdit {
         guard let node = change.node,
             !index.members(.site(id)).contains(where: { [$0.node.name, $0.node.key].contains(node) })
         else { return nil }
-        return "\(change.name) has 0 nodes named \(QuotedText(node)) (see edgenode site show \(change.name))"
+        return "\(change.name) has 0 nodes named \(QuotedText(node)) (see edgenode site show \(change.name); "
+            + "for a client node that it does not list, pass its key and --client)"
     }
 
     /// The token that the inventory already has for the change's secret.
@@ -236,6 +236,11 @@ struct InventoryEdit {
     }
 
     private mutating func revokeToken() throws(CommandFailure) {
+        guard change.withNodes != true else {
+            throw CommandFailure(
+                .usage,
+                "--with-nodes is only for client tokens; remove a site's node with edgenode site remove")
+        }
         let found = index.inventory.tokens.first { SiteListing.Token.id(hash: $0.key) == change.name }
         guard let (hash, token) = found else {
             throw CommandFailure(.usage, "the site list has no such token; see the IDs in edgenode site list")
@@ -249,10 +254,7 @@ struct InventoryEdit {
     private mutating func issueToken(_ scope: Inventory.Token.Scope, _ settings: Inventory.Settings)
         throws(CommandFailure)
     {
-        let seconds = change.validSeconds ?? 7 * Self.day
-        guard (1...730 * Self.day).contains(seconds) else {
-            throw CommandFailure(.usage, "a token must be valid for between 1s and 730d")
-        }
+        let seconds = try change.tokenLifetime()
         guard let url = settings.parent ?? address.url else {
             throw CommandFailure(
                 .usage,

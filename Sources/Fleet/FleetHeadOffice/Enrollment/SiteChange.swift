@@ -7,6 +7,9 @@ import Upstream
 package struct SiteChange: Codable, Sendable {
     package enum Action: String, Codable, Sendable {
         case add, imaging, set, token, replace, remove, adopt, revoke
+        // These are actions rather than options, which an earlier release would ignore.
+        case clientToken = "client-token"
+        case removeClient = "remove-client"
     }
 
     package var action: Action
@@ -36,6 +39,12 @@ package struct SiteChange: Codable, Sendable {
     package var ifMissing: Bool?
     /// For `remove` and `set`: accepts that something to remove is already absent.
     package var ifExists: Bool?
+    /// For `clientToken`: the `host:port` at which client nodes reach the site's nodes, in place of the reported ones.
+    package var addresses: [String]?
+    /// For `revoke` of a client token: the token's site, in case the site list has lost its record.
+    package var site: String?
+    /// For `revoke` of a client token: removes the client nodes that have joined with it.
+    package var withNodes: Bool?
 
     package init(_ action: Action, _ name: String) { (self.action, self.name) = (action, name) }
 
@@ -85,6 +94,16 @@ package struct SiteChange: Codable, Sendable {
         if let timeZone { next.timeZone = timeZone.isEmpty ? nil : timeZone }
         if let parent { next.parent = parent.isEmpty ? nil : try Self.origin(parent) }
         return next
+    }
+
+    /// Returns how long the token to issue is valid, in seconds.
+    func tokenLifetime() throws(CommandFailure) -> Int64 {
+        let day: Int64 = 86_400
+        let seconds = validSeconds ?? 7 * day
+        guard (1...730 * day).contains(seconds) else {
+            throw CommandFailure(.usage, "a token must be valid for between 1s and 730d")
+        }
+        return seconds
     }
 
     /// Throws unless `ifExists` is set.

@@ -85,6 +85,8 @@ package struct SiteListing: Codable, Sendable {
         package var scope: SiteScope.Mode?
         /// For a token of `edgenode setup --add-node`: the new node's DNS name or address.
         package private(set) var headOfficeNode: String?
+        /// True for a client token; otherwise nil. The head office does not learn of its uses.
+        package private(set) var client: Bool?
 
         package static func id(hash: String) -> String { String(hash.prefix(12)) }
 
@@ -92,6 +94,16 @@ package struct SiteListing: Codable, Sendable {
             (id, site, imaging, singleUse, uses) = (Self.id(hash: hash), "", false, true, 0)
             self.expires = expires
             self.headOfficeNode = headOfficeNode
+        }
+
+        init(clientToken id: String, site: String, expires: Int64) {
+            self.id = id
+            self.site = site
+            self.expires = expires
+            imaging = false
+            singleUse = false
+            uses = 0
+            client = true
         }
 
         init?(hash: String, in index: InventoryIndex, now: Int64) {
@@ -126,6 +138,10 @@ package struct SiteListing: Codable, Sendable {
     package var joinedNodes: [Node]?
     /// After a token of `edgenode setup --add-node` is revoked: the key of the node that has joined with it.
     package var joinedHeadOfficeNode: String?
+    /// After a client token is revoked: the name of its site.
+    package var clientTokenSite: String?
+    /// The client nodes that the change has removed.
+    package var removedClientNodes: [KnownClientNode]?
     /// After a change: the names of the head office nodes that have not stored it.
     package var notReplicatedTo: [String]?
     /// After a change: the same for the operator, with its consequence. In a list: the tokens that may be missing.
@@ -144,6 +160,20 @@ package struct SiteListing: Codable, Sendable {
             listing.tokens[index].scope = token.scope ?? defaults.mode ?? .all
         }
         return listing
+    }
+
+    /// Adds the client tokens that are still valid.
+    /// - Parameter ids: nil for all sites.
+    mutating func addClientTokens(ofSites ids: [String]?, in index: InventoryIndex, now: Int64) {
+        let sites = index.directory.sites.values.filter { ids?.contains($0.id) ?? true }
+        for site in sites.sorted(by: { $0.name < $1.name }) {
+            let unexpired = index.clientTokens(ofSite: site.id).filter { $0.expires > now }
+            guard !unexpired.isEmpty else { continue }
+            let revoked = Set(index.clientRevocations(ofSite: site.id).tokens)
+            tokens += unexpired.filter { !revoked.contains($0.id) }.map {
+                Token(clientToken: $0.id, site: site.name, expires: $0.expires)
+            }
+        }
     }
 
     mutating func list(sites ids: [String], tokens hashes: [String], in index: InventoryIndex, now: Int64) {

@@ -21,12 +21,16 @@ package struct SiteRoutes: Sendable {
     private let nodeTokens: any NodeTokenRegistry
     private let candidates: EnrollmentService.Candidates
     private let reports: EnrollmentService.Reports
+    private let clientNodes: EnrollmentService.ClientNodes
 
     package static func handlers(
         _ service: EnrollmentService, nodeTokens: any NodeTokenRegistry,
-        candidates: @escaping EnrollmentService.Candidates, reports: @escaping EnrollmentService.Reports
+        candidates: @escaping EnrollmentService.Candidates, reports: @escaping EnrollmentService.Reports,
+        clientNodes: @escaping EnrollmentService.ClientNodes
     ) -> [OperatorHandler] {
-        let routes = Self(service: service, nodeTokens: nodeTokens, candidates: candidates, reports: reports)
+        let routes = Self(
+            service: service, nodeTokens: nodeTokens, candidates: candidates, reports: reports,
+            clientNodes: clientNodes)
         return [
             list.handler { name, _ in try await routes.listing(of: name) },
             change.handler { change, _ in
@@ -40,6 +44,8 @@ package struct SiteRoutes: Sendable {
         var details = change.scopeChanges
         details += reply.tokens.map { "new token \($0.id)" }
         details += (reply.revokedNodes ?? []).map { "revoked \($0.key)" }
+        details += (reply.removedClientNodes ?? []).map { "removed the client node \($0.key)" }
+        if change.withNodes == true { details.append("removed its client nodes") }
         if change.action == .adopt {
             details += reply.sites.flatMap(\.nodes).map { "\($0.site) has \($0.key)" }
         }
@@ -57,6 +63,11 @@ package struct SiteRoutes: Sendable {
 
     /// The ID of a token to revoke may be that of a head office node's token, which the site list does not have.
     private func apply(_ change: SiteChange) async throws -> SiteListing {
+        if let reply = try await service.applyToClientNodes(
+            change, reports: reports, clientNodes: clientNodes)
+        {
+            return reply
+        }
         var notes: [String] = []
         let mayBeNodeToken =
             change.action == .revoke

@@ -2,6 +2,9 @@ import Gossip
 
 /// The permission to enroll client nodes that a client token carries. Times are seconds since 1970.
 package struct ClientGrant: Sendable, Equatable {
+    /// The longest time for which a token is valid.
+    package static let lifetimeLimit: Int64 = 730 * 86_400
+
     /// The ID by which the token is listed and revoked.
     package var id: InvitationSerial
     package var issued: Int64

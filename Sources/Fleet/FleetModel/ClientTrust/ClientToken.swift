@@ -1,3 +1,4 @@
+import Gossip
 import Support
 
 /// The text with which `edgenode join` makes a machine a client node (Sources/Gossip/wire-formats.md, "Client nodes").
@@ -43,6 +44,27 @@ package struct ClientToken: Sendable, Equatable {
             grant = try reader.readText(limit: 256)
         } catch { throw damaged }
         guard addresses.allSatisfy(SiteRecord.Node.isAddress) else { throw damaged }
+    }
+
+    /// Returns the addresses that an operator has given for a token.
+    package static func checked(addresses: [String]) throws(CommandFailure) -> [String] {
+        if let invalid = addresses.first(where: { !SiteRecord.Node.isAddress($0) }) {
+            throw CommandFailure(
+                .usage,
+                "--address: invalid address \(QuotedText(invalid)); use a node's host:port for clients, such as 192.168.1.10:4890"
+            )
+        }
+        guard addresses.count <= addressLimit else {
+            throw CommandFailure(.usage, "--address: a token has at most \(addressLimit) addresses")
+        }
+        return addresses
+    }
+
+    /// The ID of the grant, unverified.
+    package var id: InvitationSerial? {
+        Base64URL.decode(grant).flatMap {
+            InvitationSerial(bytes: Array($0.prefix(InvitationSerial.byteCount)))
+        }
     }
 
     package var text: String {

@@ -46,6 +46,9 @@ package struct InventoryIndex: Sendable {
             writes[write.value.owner, default: [:]][write.value.name, default: [:]][id] =
                 write.removed ? nil : write
         }
+        for site in Set(change.fields.orEmpty.values.map(\.value).filter(Self.revokesClient).map(\.owner)) {
+            directory.removedClientNodes[site] = Set(removedClientNodes(ofSite: site).keys)
+        }
         for owner in change.owners { changeCounts[owner, default: 0] += 1 }
         removals.record(change, replacing: inventory)
         inventory.merge(change)

@@ -53,6 +53,12 @@ package struct ReceiptReview: Sendable {
             let isOfAuthority = name.hasPrefix(SiteAuthority.prefix)
             if name.hasPrefix(Self.settingPrefix) {
                 guard isOwn || owner == "all" || owner.hasPrefix("label:") else { continue }
+            } else if InventoryIndex.revokesClient(write.value) {
+                // The site's nodes already enforce it, and it only takes access away.
+                guard isOwn, index.field(name, of: owner) == nil else { continue }
+                immediate.append(ReturnedChange.Setting(id: writeID, write: write))
+                hasNews = true
+                continue
             } else {
                 let isOfSite = name.hasPrefix(Inventory.Site.prefix) || name.hasPrefix(SiteScope.prefix)
                 guard isOwn, isOfSite || isOfAuthority else { continue }

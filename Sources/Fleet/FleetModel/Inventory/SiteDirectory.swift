@@ -10,6 +10,8 @@ package struct SiteDirectory: Sendable {
     package private(set) var suspendedKeys: Set<String> = []
     /// The highest serial of each rollout among the returned lists that wait for a decision.
     package internal(set) var returnedSerials: [String: UInt64] = [:]
+    /// The keys of the removed client nodes, by the ID of their site.
+    var removedClientNodes: [String: Set<String>] = [:]
     /// Why the inventory could not be read. If set, the sites are unknown rather than absent.
     package var failure: String?
     /// Whether there is an inventory: one with any record, even of a removed site, or one that cannot be read.
@@ -26,6 +28,10 @@ package struct SiteDirectory: Sendable {
     }
 
     package func site(ofNode key: String) -> SiteRecord? { siteNames[key].flatMap { sites[$0] } }
+
+    package func hasRemoved(clientNode key: String, fromSite name: String) -> Bool {
+        sites[name].flatMap { removedClientNodes[$0.id] }?.contains(key) == true
+    }
 
     /// - Parameter record: nil if no current site has this name.
     mutating func set(_ record: SiteRecord?, scope: SiteScope?, forSite name: String) {

@@ -33,6 +33,8 @@ package struct SiteProfile: Codable, Sendable, Equatable {
     package var additions: Additions?
     /// The site's former nodes. Nil if the head office runs release 0.5.0 or earlier.
     package var removedNodes: [SiteRecord.Node]?
+    /// Nil if the head office runs release 0.5.0 or earlier. The node then serves no client nodes.
+    package var clientRevocations: ClientRevocations?
 
     package init(site: SiteRecord, secret: String, parents: [String], signers: [String]) {
         (self.site, self.secret, self.parents, self.signers) = (site, secret, parents, signers)
@@ -45,6 +47,8 @@ package struct SiteProfile: Codable, Sendable, Equatable {
         hashed.ca = nil
         // A removal also changes `site`, and release 0.5.0 does not know this field.
         hashed.removedNodes = nil
+        // A revocation also changes the receipt. A node may know more of them than a restored head office.
+        hashed.clientRevocations = nil
         return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))
     }
 

@@ -51,6 +51,8 @@ package protocol FleetNode: Sendable {
     var link: LinkBytes { get }
     var clients: ClientMonitor { get }
     var linkChannel: LinkChannel { get }
+    /// Where client nodes reach this node, as `host:port`. Nil if it cannot serve any.
+    var clientListener: String? { get }
 
     /// Performs a verified request of the head office. The answer contains no secrets.
     func diagnose(_ query: DiagnosticQuery) async -> DiagnosticAnswer

@@ -71,6 +71,7 @@ final class Reporter: Sendable {
         report.health = health
         report.namesInUse = namesInUse.map { NamesInUse($0) }
         report.origin = origin(current)
+        if current.siteKeys != nil { report.clientListener = current.node.clientListener }
         report.isRelay = isRelay
         // A report with a higher number must not have older entries.
         sequence.withLock { sequence in

@@ -1,3 +1,4 @@
+import FleetModel
 import FoundationEssentials
 import Glibc
 import Gossip
@@ -160,6 +161,19 @@ package struct ClusterEnrollment: Sendable {
                 "the token belongs to another cluster (\(ClusterID(root: token.root))); revoke it there")
         }
         return token.invitation.serial
+    }
+
+    /// Returns the ID of a client token, which is revoked like the serial of an invitation.
+    /// - Throws: `CommandFailure.usage` if the token belongs to a site or to another cluster.
+    package func serial(of token: ClientToken) throws(CommandFailure) -> InvitationSerial {
+        let secrets = try folder.readKeyring(root: try rootKey().first).secrets
+        guard let grant = secrets.compactMap({ ClientAuthority(secret: $0).grant(from: token.grant) }).first
+        else {
+            throw CommandFailure(
+                .usage,
+                "the client token belongs to a site or to another cluster; revoke it where it was created")
+        }
+        return grant.id
     }
 
     /// Adds a serial or a key to the revocation list, signs the list with the root key and saves it.

@@ -1,5 +1,6 @@
 import FleetModel
 import Gossip
+import Problems
 import Support
 
 /// The node or invitation that `edgenode cluster revoke` removes from a cluster.
@@ -18,6 +19,14 @@ package enum RevocationSubject: Hashable, Sendable {
         package init(node: String, name: String? = nil) {
             (self.node, self.name) = (node, name)
         }
+
+        /// Whether the text is the node's name, or a long enough prefix of its key.
+        package func matches(_ text: String) -> Bool {
+            let start = text.hasPrefix(NodeID.prefix) ? text : NodeID.prefix + text
+            return name == text
+                || start.utf8.count >= NodeID.prefix.utf8.count + RevocationSubject.shortest
+                    && node.hasPrefix(start)
+        }
     }
 
     /// Parses a public key, a serial, a token, a node name or a key prefix.
@@ -34,6 +43,8 @@ package enum RevocationSubject: Hashable, Sendable {
             self = .invitation(serial)
         } else if PastedToken.contains(ClusterToken.prefix, in: text) {
             self = .invitation(try admission.serial(of: try ClusterToken(parsing: text)))
+        } else if PastedToken.contains(ClientToken.prefix, in: text) {
+            self = .invitation(try admission.serial(of: try ClientToken(parsing: text)))
         } else {
             self = .node(try Self.node(text, among: try await known()))
         }
@@ -47,8 +58,9 @@ package enum RevocationSubject: Hashable, Sendable {
     private static func node(_ text: String, among known: [Known]) throws(CommandFailure) -> NodeID {
         let named = known.filter { $0.name == text }
         guard named.count < 2 else {
+            let keys = named.map(\.node).sorted().abbreviatedList(limit: 16)
             throw CommandFailure(
-                .usage, "\(named.count) nodes are named \"\(text)\"; specify the node by its key")
+                .usage, "\(named.count) nodes are named \"\(text)\"; specify the node by its key: \(keys)")
         }
         if let node = named.first.flatMap({ try? NodeID(parsing: $0.node) }) { return node }
         let start = text.hasPrefix(NodeID.prefix) ? text : NodeID.prefix + text

@@ -1,0 +1,53 @@
+import ClientAdmission
+import FleetModel
+import OperatorAPI
+import Support
+
+/// The calls with which a cluster that is not enrolled manages its client nodes.
+extension AdminProtocol {
+    struct ClientInviteRequest: Codable, Sendable {
+        var validSeconds: Int64
+        /// Empty for the addresses that the node knows.
+        var addresses: [String]
+    }
+
+    struct ClientInvitation: Codable, Sendable {
+        var token: String
+        var id: String
+        /// Seconds since 1970.
+        var expires: Int64
+        var addresses: [String]
+    }
+
+    static let inviteClient = OperatorRoute<ClientInviteRequest, ClientInvitation>(
+        admin: "client-token", request: .arguments, response: .line,
+        audit: .record(.admin) { _, invitation, user in
+            AuditNote("cluster", "invite --client", by: user, details: ["new token \(invitation.id)"])
+        })
+
+    /// Finds client nodes by their name or the start of their key.
+    static let findClientNodes = OperatorRoute<PatternRequest, [ClientProfile.Member]>(
+        admin: "client-nodes", request: .arguments.validated(by: checkPattern), response: .field("nodes"),
+        audit: .changesNothing)
+}
+
+extension AdminHandlers {
+    static func clientNodes(_ authority: ClientNodeAuthority, table: Watched<ClientNodeTable>)
+        -> [OperatorHandler]
+    {
+        [
+            AdminProtocol.inviteClient.handler { request, _ in
+                guard (1...ClientGrant.lifetimeLimit).contains(request.validSeconds) else {
+                    throw CommandFailure(.usage, "a token must be valid for between 1s and 730d")
+                }
+                let (token, grant) = try await authority.invite(
+                    lifetime: request.validSeconds, addresses: request.addresses)
+                return .init(
+                    token: token.text, id: "\(grant.id)", expires: grant.expires, addresses: token.addresses)
+            },
+            AdminProtocol.findClientNodes.handler { request, _ in
+                await authority.clientNodes(matching: request.pattern, in: table.value)
+            },
+        ]
+    }
+}

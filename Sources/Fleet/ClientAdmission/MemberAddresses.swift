@@ -1,0 +1,46 @@
+import Gossip
+import Support
+
+/// The client listeners of this node's peers. A peer is asked once after each start or change of its address.
+struct MemberAddresses: Sendable {
+    /// A run of a peer at one address.
+    struct Sighting: Sendable, Equatable {
+        let key: NodeID
+        let boot: UInt32
+        let endpoint: Endpoint
+    }
+
+    private struct Entry: Sendable {
+        let sighting: Sighting
+        /// Nil once the peer has told its address.
+        var retry: ContinuousClock.Instant?
+        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(600))
+    }
+
+    /// By key. The last address of a peer that is down or was removed stays.
+    private(set) var addresses: [String: String] = [:]
+    private var entries: [NodeID: Entry] = [:]
+
+    /// Returns those of the peers that should be asked now.
+    func due(among peers: [Sighting], at now: ContinuousClock.Instant) -> [Sighting] {
+        peers.filter { peer in
+            guard let entry = entries[peer.key], entry.sighting == peer else { return true }
+            return entry.retry.map { $0 <= now } ?? false
+        }
+    }
+
+    /// - Parameter reply: nil if the peer has not answered.
+    mutating func record(_ reply: MemberQuery.Reply?, from peer: Sighting, at now: ContinuousClock.Instant) {
+        var entry = Entry(sighting: peer)
+        if let earlier = entries[peer.key], earlier.sighting == peer { entry = earlier }
+        entry.retry = reply?.address == nil ? now + entry.backoff.next() : nil
+        entries[peer.key] = entry
+        if let reply { addresses["\(peer.key)"] = reply.address }
+    }
+
+    /// Forgets all peers but those with these keys.
+    mutating func keep(only keys: Set<String>) {
+        addresses = addresses.filter { keys.contains($0.key) }
+        entries = entries.filter { keys.contains("\($0.key)") }
+    }
+}

@@ -1,0 +1,63 @@
+import FleetModel
+import Gossip
+import HTTPFront
+import PeerExchange
+import Support
+
+/// The questions that members ask each other about client nodes (Sources/Gossip/wire-formats.md, "Client nodes").
+/// A member of release 0.5.0 or earlier answers none of them.
+package enum MemberQuery {
+    package static let path = "/api/v1/clients/member"
+    private static let matchLimit = 16
+
+    package struct Reply: Codable, Sendable, Equatable {
+        /// The member's client listener as `host:port`. Nil while it cannot serve client nodes.
+        package var address: String?
+        /// The client nodes that match the query's `find`.
+        package var clientNodes: [ClientProfile.Member]?
+    }
+
+    /// Returns the client nodes whose name is `text`, or whose key begins with it.
+    static func matches(of text: String, in table: ClientNodeTable) -> [ClientProfile.Member] {
+        let start = text.hasPrefix(NodeID.prefix) ? text : NodeID.prefix + text
+        let all = table.rows.map { ClientProfile.Member(key: "\($0.key)", name: $0.value.report.name) }
+        let found = all.filter { $0.name == text || $0.key.hasPrefix(start) }
+        return Array(found.sorted { $0.key < $1.key }.prefix(matchLimit))
+    }
+
+    /// Returns nil if the member does not answer, and an empty reply if it does not understand the question.
+    static func ask(_ member: NodeID, find text: String? = nil, over network: PeerNetwork) async -> Reply? {
+        let query = text.map { "?find=" + PercentEncoding.encodeQuery($0) } ?? ""
+        let request = TunneledRequest(path + query, count: 16 << 10)
+        guard let response = try? await network.tunnel(request, at: member, until: .now + .seconds(2)) else {
+            return nil
+        }
+        guard response.status == 200, var reply = try? JSONLimits().decode(Reply.self, from: response.body)
+        else { return Reply() }
+        if let address = reply.address, !SiteRecord.Node.isAddress(address) { reply.address = nil }
+        return reply
+    }
+}
+
+/// Answers a peer's `MemberQuery`.
+package struct MemberQueryResponder: Responder {
+    private let authority: ClientNodeAuthority
+    private let table: Watched<ClientNodeTable>
+
+    package init(_ authority: ClientNodeAuthority, table: Watched<ClientNodeTable>) {
+        self.authority = authority
+        self.table = table
+    }
+
+    package func respond(to request: Request) -> Answer {
+        .later {
+            var reply = MemberQuery.Reply(address: authority.ownAddress)
+            if let text = QueryFields(request.query).values("find").first {
+                reply.clientNodes = MemberQuery.matches(of: text, in: table.value)
+            }
+            do { return .json(try JSONCoding.encode(reply)) } catch {
+                return .text(.serviceUnavailable, "\(error)")
+            }
+        }
+    }
+}

@@ -1,0 +1,154 @@
+import FleetModel
+import Gossip
+import Problems
+import Support
+
+/// Checks an operator's change to a site's client tokens or client nodes, and computes the records to save.
+struct ClientNodeEdit {
+    private(set) var records = Inventory()
+    private(set) var reply = SiteListing()
+    /// The ID of the site that the change concerns.
+    private(set) var siteID = ""
+    private let change: SiteChange
+    private let index: InventoryIndex
+    private let now: Int64
+
+    /// Whether a change is for this type rather than for `InventoryEdit`. A client node chooses its own name, so a name
+    /// that one of the site's nodes has or had always means that node.
+    static func handles(_ change: SiteChange, in index: InventoryIndex, known: [KnownClientNode]) -> Bool {
+        switch change.action {
+        case .clientToken, .removeClient: return true
+        case .revoke: return InvitationSerial(parsing: change.name) != nil
+        case .remove:
+            guard let node = change.node, let id = index.site(named: change.name)?.key else { return false }
+            let members = index.allMembers(.site(id)).values.map(\.value.node)
+            guard !members.contains(where: { [$0.name, $0.key].contains(node) }) else { return false }
+            return known.contains { [$0.name, $0.key].contains(node) }
+        case .add, .imaging, .set, .token, .replace, .adopt: return false
+        }
+    }
+
+    /// - Parameters:
+    ///   - known: the client nodes that have reported for the site.
+    ///   - reports: the latest reports of the site's nodes.
+    init(
+        _ change: SiteChange, of index: InventoryIndex, known: [KnownClientNode], reports: [SignedReport],
+        now: Int64
+    ) throws {
+        self.change = change
+        self.index = index
+        self.now = now
+        switch change.action {
+        case .clientToken: try issueToken(reports: reports)
+        case .revoke: try revokeToken()
+        default: try removeNode(among: known)
+        }
+        let addsRevocation = change.action != .clientToken && !records.isEmpty
+        if addsRevocation, index.clientRevocations(ofSite: siteID).count >= ClientRevocations.limit {
+            throw CommandFailure(
+                .usage,
+                "the site already has \(ClientRevocations.limit) removed client nodes and revoked client tokens; "
+                    + "remove the site and add it again, which ends the access of all its client nodes")
+        }
+    }
+
+    private mutating func issueToken(reports: [SignedReport]) throws {
+        guard change.singleUse != true, change.tokenSecret == nil else {
+            throw CommandFailure(
+                .usage,
+                "a client token is random and reusable, because each node of the site verifies it alone; "
+                    + "leave out --single-use and --token-file, and limit the token with --valid")
+        }
+        let (id, site) = try index.existingSite(change.name)
+        let grant = ClientGrant(issued: now, expires: now + (try change.tokenLifetime()))
+        let token = try ClientAuthority(siteSecret: site.value.secret).token(
+            grant, site: change.name, addresses: try addresses(ofSite: id, reports: reports))
+        siteID = id
+        records = index.adding(clientToken: "\(grant.id)", expires: grant.expires, toSite: id, now: now)
+        reply.token = token.text
+        reply.tokens = [
+            SiteListing.Token(clientToken: "\(grant.id)", site: change.name, expires: grant.expires)
+        ]
+        guard token.addresses.isEmpty else { return }
+        reply.notes = [
+            "the token has no address, because no node of \(change.name) has joined yet; "
+                + "client nodes will search their own network, unless you add --address HOST:PORT"
+        ]
+    }
+
+    /// Returns the addresses at which client nodes first contact the site's nodes.
+    private func addresses(ofSite id: String, reports: [SignedReport]) throws(CommandFailure) -> [String] {
+        let members = index.members(.site(id))
+        let joined = members.filter { $0.token != nil }.map(\.node)
+        guard members.isEmpty || !joined.isEmpty else {
+            throw CommandFailure(
+                .usage,
+                "the nodes of \(change.name) were adopted, and do not have the site's secret; "
+                    + "run on one of them: sudo edgenode cluster invite --client")
+        }
+        if let given = change.addresses, !given.isEmpty { return try ClientToken.checked(addresses: given) }
+        let found = joined.compactMap { node in
+            reports.first { "\($0.node)" == node.key }?.report.clientListener
+        }
+        guard joined.isEmpty || !found.isEmpty else {
+            throw CommandFailure(
+                .usage,
+                "no node of \(change.name) has reported that it can serve client nodes; check that one is running, "
+                    + "that its release is later than 0.5.0, and that its node.listen accepts other machines, or "
+                    + "name it with --address HOST:PORT")
+        }
+        return found
+    }
+
+    private mutating func revokeToken() throws(CommandFailure) {
+        let token = change.name
+        let owner = index.directory.sites.values.first { site in
+            index.clientTokens(ofSite: site.id).contains { $0.id == token }
+        }
+        // A restore may have lost the token's record.
+        guard let site = owner ?? change.site.flatMap({ index.directory.sites[$0] }) else {
+            throw CommandFailure(
+                .usage,
+                "the site list has no such client token; see the IDs in edgenode site list, or pass the token itself"
+            )
+        }
+        siteID = site.id
+        records = index.revoking(
+            clientToken: token, withNodes: change.withNodes == true, ofSite: site.id, now: now)
+        reply.clientTokenSite = site.name
+    }
+
+    private mutating func removeNode(among known: [KnownClientNode]) throws(CommandFailure) {
+        guard let wanted = change.node else {
+            throw CommandFailure(.usage, "specify the client node to remove with --node NAME")
+        }
+        guard let id = index.site(named: change.name)?.key else {
+            return try change.acceptAbsence(
+                "the site list has no site \(QuotedText(change.name)) (see edgenode site list)")
+        }
+        siteID = id
+        let removed = index.removedClientNodes(ofSite: id)
+        var found = known.filter { [$0.name, $0.key].contains(wanted) && removed[$0.key] == nil }
+        // A client node that has never reported is known only by the key in a member's audit log.
+        if found.isEmpty, removed[wanted] == nil, (try? NodeID(parsing: wanted)) != nil {
+            guard index.allMembers(.key(wanted)).isEmpty else {
+                throw CommandFailure(.usage, "this key is not that of a client node; leave out --client")
+            }
+            found = [KnownClientNode(key: wanted, name: "-")]
+        }
+        guard let node = found.first else {
+            return try change.acceptAbsence(
+                "\(change.name) has no client node \(QuotedText(wanted)) (see edgenode site show \(change.name))"
+            )
+        }
+        guard found.count == 1 else {
+            let keys = found.map(\.key).sorted().abbreviatedList(limit: 16)
+            throw CommandFailure(
+                .usage,
+                "\(change.name) has \(found.count) client nodes named \(QuotedText(wanted)); use one of their keys: \(keys)"
+            )
+        }
+        records = index.removing(clientNode: node.key, name: node.name, fromSite: id, now: now)
+        reply.removedClientNodes = [node]
+    }
+}
