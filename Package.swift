@@ -379,6 +379,13 @@ let node: [Target] = [
             "FleetModel", "RegistryCore",
         ], compact),
     library(
+        "MachineClients",
+        [
+            "Support", "Problems", "CLinux", "Upstream", "OCI", "Routing", "Workloads", "ProxyFront",
+            "NodeConfig",
+            "NodeEnvironment", "ClientConfig", "ContainerdConfig", "FleetModel", "Logging", "NIOPosix",
+        ], compact),
+    library(
         "ContentAdmin",
         [
             "OperatorAPI",
@@ -413,7 +420,7 @@ let topLevel: [Target] = [
             "FleetUpgrade", "PeerExchange", "Problems",
             "HeadOfficeChart", "ClientAdmission",
             "HeadOfficeSetup",
-            "SiteClients", "FetchPlanning",
+            "SiteClients", "FetchPlanning", "MachineClients",
             "ClientProxy",
             "ContainerdConfig", "ContentAdmin", "FleetModel", "FleetHeadOffice", "Workloads", "Support",
             "Holds", "Prefetch", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",

@@ -6,7 +6,7 @@ package enum ProblemCatalog {
     }
 
     package static let sections: [Section] = [
-        node, access, hosting, kubernetes, site, link, clients, failedPulls, headOffice, fleet,
+        node, access, hosting, kubernetes, site, link, clients, localClients, failedPulls, headOffice, fleet,
         clientNodes,
     ]
 

@@ -21,7 +21,7 @@ enum CommandIndex {
                 (ClientConfigCommand.self, "Point go, docker, podman or containerd at the node"),
                 (ConfigCommand.self, "Check or show the configuration"),
             ],
-            others: [ReloadCommand.self, KubernetesCommand.self, DataFolderCommand.self]),
+            others: [ClientsCommand.self, ReloadCommand.self, KubernetesCommand.self, DataFolderCommand.self]),
         Group(
             title: "Sites and clusters",
             common: [

@@ -9,6 +9,7 @@ import Gossip
 import HTTPFront
 import HeadOfficeSetup
 import Logging
+import MachineClients
 import NIOCore
 import NIOPosix
 import NodeCluster
@@ -264,6 +265,7 @@ package final class Node: Sendable {
                 group.addTask { await reloader.follow() }
                 group.addTask { await parts.names.run() }
                 group.addTask { await parts.clients.run() }
+                group.addTask { await SetupPublisher.run(logger: logger) { parts.configuration } }
                 group.addTask { await parts.certificates.run() }
                 group.addTask { await parts.persistent.clientAuthority.run() }
                 group.addTask { await parts.persistent.cluster?.rotation.run() }

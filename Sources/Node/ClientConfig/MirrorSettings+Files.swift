@@ -5,9 +5,9 @@ import Support
 extension MirrorSettings {
     /// Without a list, the registry itself would also have the capability `referrers`, and docker 29 would ask only the
     /// registry for the referrers of an attestation. If no host has it, docker asks the nodes by tag.
-    static let serverCapabilities = ["pull", "resolve", "push"]
+    package static let serverCapabilities = ["pull", "resolve", "push"]
     /// docker 28.5 and containerd before 2.2 reject a file with the capability `referrers`.
-    static let nodeCapabilities = ["pull", "resolve"]
+    package static let nodeCapabilities = ["pull", "resolve"]
 
     /// Docker's daemon.json. Docker uses these mirrors only for Docker Hub's images, and only at the root of
     /// a host. Non-loopback nodes on plain HTTP are also listed as insecure, so that other registries' images

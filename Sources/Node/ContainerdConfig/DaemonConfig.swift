@@ -4,7 +4,7 @@ import Problems
 import Support
 
 /// The image settings of containerd's CRI plugin, from its configuration file and the files that it imports.
-struct DaemonConfig {
+package struct DaemonConfig {
     private static let fileLimit = 256
 
     let path: String
@@ -12,19 +12,21 @@ struct DaemonConfig {
     private(set) var files: [String] = []
     /// Whether k0s generates the file from its drop-in files.
     private(set) var isManagedByK0s = false
-    private(set) var version = 1
+    package private(set) var version = 1
     /// The entries of `config_path`, in the order in which containerd searches them.
-    private(set) var hostsDirectories: [String] = []
+    package private(set) var hostsDirectories: [String] = []
     private(set) var sandboxImage: String?
     /// The `auth` table of each host.
     private(set) var logins: [String: [String: TOMLNode]] = [:]
     /// Whether there are registry settings that containerd rejects together with `config_path`.
-    private(set) var hasLegacySettings = false
-    private var isCRIDisabled = false
+    package private(set) var hasLegacySettings = false
+    package private(set) var isCRIDisabled = false
     /// Whether containerd 2.1 pulls without its transfer service, which takes all of `config_path` as one directory.
     private var pullsLocally = false
     /// The last file with a CRI section, if it lacks `config_path`. containerd 1.x uses only that file's section.
-    private var overridingFile: String?
+    package private(set) var overridingFile: String?
+    /// The last file with a CRI section.
+    package private(set) var lastCRIFile: String?
 
     /// Returns the configuration file in `directory`. k0s, MicroK8s and Talos name it `containerd.toml`.
     static func file(in directory: String) -> String {
@@ -34,7 +36,16 @@ struct DaemonConfig {
 
     /// - Throws: if a file is missing, unreadable or not TOML.
     init(directory: String) throws(Problem) {
-        path = Self.file(in: directory)
+        try self.init(path: Self.file(in: directory), read: HostFiles.read, expand: Self.matches)
+    }
+
+    /// - Parameters:
+    ///   - read: returns a file, or nil if it does not exist.
+    ///   - expand: returns the paths that match a pattern.
+    package init(path: String, read: (String) throws -> [UInt8]?, expand: (String) -> [String])
+        throws(Problem)
+    {
+        self.path = path
         var pending = [path]
         var seen = Set<String>()
         while !pending.isEmpty {
@@ -44,21 +55,24 @@ struct DaemonConfig {
                 let reason = "it imports more than \(Self.fileLimit) files"
                 throw Problem(.containerdConfigInvalid, subject: path, ["reason": reason])
             }
-            let root = try load(file)
+            let root = try load(file, read: read)
             files.append(file)
             merge(root, from: file)
             for pattern in root["imports"]?.stringValues ?? [] {
                 // k0s merges its drop-in files into this file, whose directory also has containerd's socket.
                 let isMerged = isManagedByK0s && pattern.hasSuffix("/containerd-cri.toml")
-                pending += Self.expand(isMerged ? "containerd.d/*.toml" : pattern, in: file)
+                let imported = Self.absolute(isMerged ? "containerd.d/*.toml" : pattern, in: file)
+                pending += imported.contains("*") ? expand(imported) : [imported]
             }
         }
     }
 
-    private mutating func load(_ file: String) throws(Problem) -> [String: TOMLNode] {
+    private mutating func load(_ file: String, read: (String) throws -> [UInt8]?) throws(Problem) -> [String:
+        TOMLNode]
+    {
         let root: TOMLNode?
         do {
-            let bytes = try HostFiles.read(file)
+            let bytes = try read(file)
             if file == path { isManagedByK0s = bytes.map(K0sDropIn.isManaged) ?? false }
             root = try bytes.map(TOMLNode.init(bytes:))
         } catch {
@@ -99,7 +113,7 @@ struct DaemonConfig {
         return nil
     }
 
-    static func plugin(_ version: Int) -> String {
+    package static func plugin(_ version: Int) -> String {
         version >= 3 ? "io.containerd.cri.v1.images" : version == 2 ? "io.containerd.grpc.v1.cri" : "cri"
     }
 
@@ -116,7 +130,10 @@ struct DaemonConfig {
         if let list = registry["config_path"]?.stringValue {
             hostsDirectories = list.split(separator: ":").map(String.init)
         }
-        if !plugin.isEmpty { overridingFile = registry["config_path"] == nil ? file : nil }
+        if !plugin.isEmpty {
+            lastCRIFile = file
+            overridingFile = registry["config_path"] == nil ? file : nil
+        }
         let pull = fileVersion >= 3 ? plugin : plugin["containerd"]?.members ?? [:]
         for key in ["use_local_image_pull", "discard_unpacked_layers"] {
             if case .flag(true) = pull[key]?.value { pullsLocally = true }
@@ -130,13 +147,15 @@ struct DaemonConfig {
         if hasTLS || registry["mirrors"]?.members.isEmpty == false { hasLegacySettings = true }
     }
 
-    private static func expand(_ pattern: String, in file: String) -> [String] {
+    private static func absolute(_ pattern: String, in file: String) -> String {
         let directory = file.lastIndex(of: "/").map { String(file[...$0]) } ?? ""
-        let path = pattern.hasPrefix("/") ? pattern : directory + pattern
-        guard pattern.contains("*") else { return [path] }
+        return pattern.hasPrefix("/") ? pattern : directory + pattern
+    }
+
+    private static func matches(of pattern: String) -> [String] {
         var matches = glob_t()
         defer { globfree(&matches) }
-        guard glob(path, 0, nil, &matches) == 0 else { return [] }
+        guard glob(pattern, 0, nil, &matches) == 0 else { return [] }
         return (0..<Int(matches.gl_pathc)).compactMap { matches.gl_pathv[$0].map { String(cString: $0) } }
     }
 }

@@ -89,9 +89,9 @@ extension TOMLNode {
         self = try Self.parse(String(decoding: bytes, as: UTF8.self))
     }
 
-    var members: [String: TOMLNode] { if case .table(let members) = value { members } else { [:] } }
-    var stringValue: String? { if case .string(let text) = value { text } else { nil } }
-    var stringValues: [String] {
+    package var members: [String: TOMLNode] { if case .table(let members) = value { members } else { [:] } }
+    package var stringValue: String? { if case .string(let text) = value { text } else { nil } }
+    package var stringValues: [String] {
         if case .list(let items) = value { items.compactMap(\.stringValue) } else { [] }
     }
 }

@@ -29,11 +29,14 @@ package struct MirroredFile<Value: Codable & Sendable>: Sendable {
 
     /// Succeeds once the file is written, even if the copy cannot be.
     package func save(_ value: Value) async throws {
-        try await StateFile.onThread {
-            let bytes = try JSONCoding.encode(value)
-            try file.write(bytes)
-            _ = updateCopy(bytes)
-        }
+        try await StateFile.onThread { try write(value) }
+    }
+
+    /// Like `save`, but blocks.
+    package func write(_ value: Value) throws {
+        let bytes = try JSONCoding.encode(value)
+        try file.write(bytes)
+        _ = updateCopy(bytes)
     }
 
     private func updateCopy(_ bytes: [UInt8]) -> Bool {

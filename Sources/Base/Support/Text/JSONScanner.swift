@@ -150,6 +150,14 @@ package struct JSONScanner {
         return Int64(word) ?? Double(word).flatMap { Int64(exactly: $0) }
     }
 
+    /// Skips the value that begins here, and returns its position.
+    package mutating func rawValue() -> Range<Int> {
+        _ = next
+        let start = at
+        skip()
+        return start..<at
+    }
+
     private mutating func skip() {
         switch kind {
         case .object: members { _, _ in }

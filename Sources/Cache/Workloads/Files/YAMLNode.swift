@@ -1,7 +1,9 @@
+import Support
+
 /// A YAML value and its line number. Tags are ignored, and an alias is the node of its anchor.
-struct YAMLNode {
+package struct YAMLNode {
     /// The key is empty if it is not a scalar.
-    typealias Entry = (key: String, value: YAMLNode)
+    package typealias Entry = (key: String, value: YAMLNode)
 
     enum Value {
         case scalar(String)
@@ -11,18 +13,34 @@ struct YAMLNode {
 
     let value: Value
     /// Counted from 1, from the start of the file.
-    let line: Int
+    package let line: Int
     /// Whether a scalar has no quotes, so that it may be a number, a Boolean or null.
     var isPlain = false
     /// Whether a scalar begins on the next line, after `|` or `>`.
     var isBlock = false
 
-    var scalar: String? { if case .scalar(let text) = value { text } else { nil } }
+    package var scalar: String? { if case .scalar(let text) = value { text } else { nil } }
     var sequence: [YAMLNode]? { if case .sequence(let items) = value { items } else { nil } }
-    var mapping: [Entry]? { if case .mapping(let entries) = value { entries } else { nil } }
+    package var mapping: [Entry]? { if case .mapping(let entries) = value { entries } else { nil } }
+
+    /// Returns nil if the text has no document.
+    package static func firstDocument(of text: String) throws(CommandFailure) -> YAMLNode? {
+        var parser = YAMLParser()
+        for document in YAMLDocument.all(in: text) {
+            do throws(YAMLParser.Failure) {
+                if let root = try parser.roots(of: document).first { return root }
+            } catch {
+                switch error {
+                case .syntax(let reason, let line): throw CommandFailure(.badData, "line \(line): \(reason)")
+                case .tooLarge(let line): throw CommandFailure(.badData, "line \(line): too many values")
+                }
+            }
+        }
+        return nil
+    }
 
     /// The entries of a mapping, followed by those that are merged into it with `<<` and not overridden.
-    var mergedEntries: [Entry] {
+    package var mergedEntries: [Entry] {
         let own = mapping ?? []
         var found = own.filter { !$0.key.hasSuffix("<<") }
         var keys = Set(found.map(\.key))
@@ -35,7 +53,7 @@ struct YAMLNode {
     }
 
     /// The node as YAML on one line, with its aliases and merge keys expanded.
-    var flowText: String {
+    package var flowText: String {
         switch value {
         case .scalar(let text):
             let isSimple =
@@ -58,5 +76,5 @@ struct YAMLNode {
 
     /// Does not follow merge keys.
     subscript(key: String) -> YAMLNode? { mapping?.last { $0.key == key }?.value }
-    subscript(merged key: String) -> YAMLNode? { mergedEntries.first { $0.key == key }?.value }
+    package subscript(merged key: String) -> YAMLNode? { mergedEntries.first { $0.key == key }?.value }
 }

@@ -1,0 +1,55 @@
+extension ProblemCatalog {
+    static let localClients = Section(
+        title: "Clients on the node's machine",
+        codes: [
+            .localRestartPending, .localClientUnconfigured, .localClientUnsupported, .localPullFailed,
+            .localCommandFailed, .localClientsOutdated, .localRestoreFailed,
+        ])
+}
+
+extension ProblemCode {
+    package static let localRestartPending = ProblemCode(
+        "local_restart_pending", .error,
+        summary: "a client on the node's machine waits for its restart",
+        text: "{subject} pulls from the node only after a restart, which may stop its containers",
+        remedy: "when the containers may stop, run on that machine: sudo systemctl restart {subject:shell}",
+        isPublic: true)
+
+    package static let localClientUnconfigured = ProblemCode(
+        "local_client_unconfigured", .error,
+        summary: "a client on the node's machine could not be configured",
+        text: "{subject} is not fully configured: {reason}",
+        remedy: "fix that cause, then run on that machine: sudo edgenode clients configure")
+
+    package static let localClientUnsupported = ProblemCode(
+        "local_client_unsupported", .warning,
+        summary: "the node's machine has a client that edgenode cannot configure",
+        text: "{subject} does not use the node, because {reason}",
+        remedy:
+            "it keeps pulling from the registries; to pull during an outage, use the system's docker or podman"
+    )
+
+    package static let localPullFailed = ProblemCode(
+        "local_pull_failed", .error,
+        summary: "a client on the node's machine has failed its test pull",
+        text: "{subject} has failed its test pull: {reason}",
+        remedy: "fix that cause, then run on that machine: sudo edgenode clients configure")
+
+    package static let localCommandFailed = ProblemCode(
+        "local_command_failed", .error,
+        summary: "a service on the node's machine has not taken its new settings",
+        text: "failed to {subject}: {reason}",
+        remedy: "fix that cause, then run the `edgenode clients` command on that machine again")
+
+    package static let localClientsOutdated = ProblemCode(
+        "local_clients_outdated", .error,
+        summary: "the clients on the node's machine do not follow new registries and modules",
+        text: "the clients' settings cannot be updated: {reason}",
+        remedy: "fix that cause, then run on that machine: sudo edgenode clients configure")
+
+    package static let localRestoreFailed = ProblemCode(
+        "local_restore_failed", .error,
+        summary: "a client's file still has edgenode's settings",
+        text: "{subject} still has edgenode's settings, because it {reason}",
+        remedy: "fix that cause, then run: sudo edgenode clients restore")
+}

@@ -1,0 +1,100 @@
+import ArgumentParser
+import FleetModel
+import MachineClients
+import NodeConfig
+import Support
+
+struct ClientsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "clients", abstract: "Configure or restore the clients on this machine.",
+        subcommands: [
+            Configure.self, Restore.self, Update.self, ClientProxyCommand.self, ClientHostsCommand.self,
+        ])
+
+    struct Configure: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "configure",
+            abstract: "Make this machine's docker, containerd, podman and go use its node.",
+            discussion: """
+                The command keeps your settings, and ends with a test pull through each client. It stops no container \
+                unless you pass --restart-docker. If a client does not use the node afterwards, it prints the reason \
+                and exits with status 73. You can run it again at any time.
+
+                EXAMPLES
+                  sudo edgenode clients configure --dry-run
+                  sudo edgenode clients configure
+                """)
+
+        @OptionGroup var setup: ClientSetupOptions
+        @Flag(help: "Print one JSON object.") var json = false
+        @OptionGroup var options: ConfigurationOptions
+
+        func run() async throws {
+            let configuration = try await options.load().configuration.withHeadOfficeNames()
+            try await setup.configure(configuration.clientFacts, for: configuration).show(json: json)
+        }
+    }
+
+    struct Restore: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "restore", abstract: "Undo the changes of `clients configure`.",
+            discussion: """
+                Each file gets its earlier content back. From a file that you have edited since, only edgenode's \
+                settings are removed. The command needs neither the node nor a network, and stops no container.
+                """)
+
+        @Flag(help: "List the changes, and make none.") var dryRun = false
+        @Flag(help: "Print one JSON object.") var json = false
+        @Option(help: ClientSetupOptions.rootHelp, completion: .directory) var root = "/"
+
+        func run() async throws {
+            try await ClientSetup(root: root).restore(isDryRun: dryRun).show(json: json)
+        }
+    }
+
+    /// Run by `edgenode-clients.service`.
+    struct Update: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "update", abstract: "Give the clients the node's present registries and modules.",
+            shouldDisplay: false)
+
+        @Option(help: ClientSetupOptions.rootHelp, completion: .directory) var root = "/"
+
+        func run() async throws {
+            let report = try await ClientSetup(root: root).update()
+            report.lines.forEach(Terminal.show)
+            // The node reports these problems, so the unit does not fail for them.
+            for problem in report.problems { Terminal.printError("edgenode: \(problem)") }
+        }
+    }
+}
+
+/// The options that `clients configure` and `join` share.
+struct ClientSetupOptions: ParsableArguments {
+    static var rootHelp: ArgumentHelp {
+        ArgumentHelp(
+            "Change the clients' files below this directory, and run no program.", valueName: "directory")
+    }
+
+    @Flag(help: "List the changes, and make none.") var dryRun = false
+    @Flag(help: "Restart dockerd if it needs that, even though this stops its containers.")
+    var restartDocker = false
+    @Option(help: rootHelp, completion: .directory) var root: String?
+
+    /// Configures the clients. A dry run needs no running node.
+    func configure(_ info: ClientSetupInfo, for configuration: NodeConfiguration) async throws -> SetupReport
+    {
+        var request = ClientSetup.Request(info, for: configuration)
+        request.isDryRun = dryRun
+        request.restartsDocker = restartDocker
+        return try await ClientSetup(root: root ?? "/").configure(request)
+    }
+}
+
+extension SetupReport {
+    /// Prints the report, and throws its failure.
+    fileprivate func show(json: Bool) throws {
+        if json { try Terminal.show(json: self) } else { lines.forEach(Terminal.show) }
+        if let failure { throw failure }
+    }
+}

@@ -1,0 +1,28 @@
+import Problems
+
+extension ClientPlan {
+    /// Plans the settings of the machine's clients, for `configure` and `update`.
+    package init(configuring machine: Machine) {
+        self.init()
+        for client in machine.clients {
+            do throws(SettingsError) { try add(client, on: machine) } catch { refuse(client, "\(error)") }
+        }
+        refusals += UnsupportedClients.problems(on: machine)
+    }
+
+    /// Plans the removal of all settings.
+    package init(restoring machine: Machine) {
+        self.init()
+    }
+
+    private mutating func add(_ client: MachineClient, on machine: Machine) throws(SettingsError) {
+        switch client {
+        case .docker: try DockerSetup(machine: machine).add(to: &self)
+        case .containerd: try ContainerdSetup(machine: machine).add(to: &self)
+        case .podman: try PodmanSetup(machine: machine).add(to: &self)
+        case .buildkit: try BuildKitSetup(machine: machine).add(to: &self)
+        case .k3s, .rke2: try RancherSetup(machine: machine, client: client).add(to: &self)
+        case .go: GoSetup(machine: machine).add(to: &self)
+        }
+    }
+}

@@ -1,0 +1,111 @@
+import ContainerdConfig
+import Glibc
+import NodeConfig
+import OCI
+import Problems
+import Support
+
+/// Gives containerd's tools the mirror, and makes its CRI plugin read the same files.
+struct ContainerdSetup {
+    static let socket = "/run/containerd/containerd.sock"
+    static let hostsDirectory = "/etc/containerd/certs.d"
+    private static let configFile = "/etc/containerd/config.toml"
+    private static let standardDirectories = [hostsDirectory, DockerSetup.certificateDirectory]
+
+    let machine: Machine
+
+    func add(to plan: inout ClientPlan) throws(SettingsError) {
+        let standard = HostsSetup(
+            machine: machine, client: .containerd, directories: Self.standardDirectories)
+        let mirrored = standard.add(to: &plan)
+        plan.checks += mirrored.prefix(1).map { .init(tool: .ctr, client: .containerd, registry: $0) }
+        // Nothing uses the CRI plugin of the containerd that comes with docker.
+        guard machine.docker == nil || machine.program("kubelet") != nil else { return }
+        let config = try readConfig()
+        guard !config.isCRIDisabled else { return }
+        let listed = config.hostsDirectories.map { "/" + $0.trimmed { $0 == "/" } }
+        var checked = mirrored
+        if let first = listed.first, first != Self.hostsDirectory {
+            checked = HostsSetup(machine: machine, client: .containerd, directories: listed).add(to: &plan)
+        }
+        if try needsConfigPath(config, listed: listed) {
+            try setConfigPath(in: config, to: listed.first ?? Self.hostsDirectory, plan: &plan)
+        }
+        plan.checks += checked.prefix(1).map { .init(tool: .cri, client: .containerd, registry: $0) }
+    }
+
+    private func needsConfigPath(_ config: DaemonConfig, listed: [String]) throws(SettingsError) -> Bool {
+        if listed.isEmpty { return true }
+        // In containerd 1.x, an imported file replaces all settings of the plugin.
+        if config.version < 3, config.overridingFile != nil { return true }
+        // Some releases from 2.1 on take the default list for one directory. Others read the user's files in the second.
+        guard config.version >= 3, listed == Self.standardDirectories else { return false }
+        for name in try machine.names(in: DockerSetup.certificateDirectory) {
+            guard try machine.names(in: "\(DockerSetup.certificateDirectory)/\(name)").isEmpty else {
+                return false
+            }
+        }
+        return true
+    }
+
+    private func readConfig() throws(SettingsError) -> DaemonConfig {
+        do {
+            return try DaemonConfig(
+                path: Self.configFile,
+                read: { try machine.read($0) ?? ($0 == Self.configFile ? Array("version = 2".utf8) : nil) },
+                expand: { pattern in
+                    let directory = MachineRoot.directory(of: pattern)
+                    let paths = machine.root.names(in: directory).map { "\(directory)/\($0)" }
+                    return paths.filter { fnmatch(pattern, $0, 0) == 0 }
+                })
+        } catch {
+            throw SettingsError(
+                error.subject, "cannot be used (\(error.facts["reason"] ?? "it does not exist"))")
+        }
+    }
+
+    private func setConfigPath(in config: DaemonConfig, to directory: String, plan: inout ClientPlan)
+        throws(SettingsError)
+    {
+        let path = config.lastCRIFile ?? Self.configFile
+        guard !config.hasLegacySettings else {
+            throw SettingsError(
+                path,
+                "has registry mirrors or TLS settings, which containerd rejects together with config_path; "
+                    + "move them to hosts.toml files in \(directory)")
+        }
+        let present = try machine.text(path) ?? MarkedText.inserting(["version = 2"], into: "")
+        let root = try TOMLNode(present, in: path)
+        let plugins = (1...3).reversed().map(DaemonConfig.plugin)
+        var version = config.version
+        if case .integer(let number) = root["version"]?.value { version = number }
+        let plugin =
+            version > 1
+            ? DaemonConfig.plugin(version) : plugins.first { root["plugins"]?[$0] != nil } ?? "cri"
+        func registry(in root: TOMLNode?) -> TOMLNode? { root?["plugins"]?[plugin]?["registry"] }
+
+        let setting = "  config_path = \(StringLiteral.quoted(directory))"
+        var candidates: [String] = []
+        if let line = registry(in: root)?["config_path"]?.line {
+            // A dotted key or an inline table may set more than the path.
+            if TextDecoding.trimmed(MarkedText.lines(of: present.utf8)[line - 1]).hasPrefix("config_path") {
+                candidates.append(
+                    MarkedText.inserting([setting], into: present, at: line - 1, replaces: true))
+            }
+        } else {
+            let header = "[plugins.\(StringLiteral.quoted(plugin)).registry]"
+            candidates.append(MarkedText.inserting([header, setting], into: present))
+            candidates.append(MarkedText.inserting([setting], into: present, at: registry(in: root)?.line))
+        }
+        let text = candidates.first {
+            registry(in: try? TOMLNode($0, in: path))?["config_path"]?.stringValue == directory
+        }
+        guard let text else {
+            throw SettingsError(
+                path,
+                "cannot be edited; set config_path = \"\(directory)\" in the CRI plugin's registry table")
+        }
+        plan.edit(path, .marked(text), for: .containerd)
+        plan.containerdConfigFile = path
+    }
+}

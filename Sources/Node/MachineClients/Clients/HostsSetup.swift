@@ -1,0 +1,163 @@
+import ClientConfig
+import ContainerdConfig
+import NodeConfig
+import OCI
+import Support
+
+/// Adds the mirror to the `hosts.toml` files that containerd and docker read.
+///
+/// A client reads the first directory that exists for a registry, and in it either `hosts.toml` or the certificate
+/// files. A new `hosts.toml` hides those files and the later directories, so it must repeat their settings.
+struct HostsSetup {
+    private static let chartMarker = "# BEGIN edgenode"
+
+    let machine: Machine
+    let client: MachineClient
+    /// The directories that the client searches, of which the first is written.
+    let directories: [String]
+
+    /// Returns the registries that get the mirror.
+    func add(to plan: inout ClientPlan) -> [RegistryHost] {
+        var mirrored: [RegistryHost] = []
+        var skipped: [(registry: RegistryHost, reason: String)] = []
+        for registry in machine.facts.registries {
+            do throws(SettingsError) {
+                let path = candidates(for: registry)[0] + "/hosts.toml"
+                let text = try addingMirror(for: registry, to: try presentSettings(of: registry), at: path)
+                plan.edit(path, .marked(text), for: client)
+                mirrored.append(registry)
+            } catch {
+                skipped.append((registry, "\(error)"))
+            }
+        }
+        plan.skip(skipped, for: client.rawValue)
+        if mirrored.isEmpty, let reason = skipped.first?.reason { plan.refuse(client, reason) }
+        return mirrored
+    }
+
+    private func candidates(for registry: RegistryHost) -> [String] {
+        directories.flatMap { directory in
+            // containerd prefers host_port_ to host:port.
+            let renamed = "\(directory)/\(registry.segment)_"
+            let own =
+                registry.text.contains(":") && machine.root.exists(renamed)
+                ? renamed : "\(directory)/\(registry)"
+            return [own, "\(directory)/_default"]
+        }
+    }
+
+    /// Returns a `hosts.toml` that has the same effect as the user's files.
+    private func presentSettings(of registry: RegistryHost) throws(SettingsError) -> String {
+        for (index, directory) in candidates(for: registry).enumerated() {
+            let path = directory + "/hosts.toml"
+            if let text = try machine.text(path) {
+                let root = try TOMLNode(text, in: path)
+                guard !MarkedText.lines(of: text.utf8).contains(Self.chartMarker) else {
+                    throw SettingsError(path, "is managed by edgenode's Helm chart")
+                }
+                guard index == 0 || !Self.hasRelativePaths(root) else {
+                    throw SettingsError(path, "names certificates by relative paths, so it cannot be copied")
+                }
+                return text
+            }
+            let keys = try certificateKeys(in: directory)
+            if !keys.isEmpty { return MarkedText.text(of: keys) }
+        }
+        return ""
+    }
+
+    private static func hasRelativePaths(_ root: TOMLNode) -> Bool {
+        func paths(_ node: TOMLNode?) -> [String] {
+            node?.stringValue.map { [$0] } ?? (node?.items ?? []).flatMap { paths($0) }
+        }
+        let tables = [root] + (root["host"]?.members ?? [:]).values
+        return tables.flatMap { paths($0["ca"]) + paths($0["client"]) }.contains { !$0.hasPrefix("/") }
+    }
+
+    /// Returns the lines that name the certificate files in a directory.
+    private func certificateKeys(in directory: String) throws(SettingsError) -> [String] {
+        let keyFiles = try machine.files(in: directory, suffix: ".key")
+        let authorities = try machine.files(in: directory, suffix: ".crt")
+        let pairs = try machine.files(in: directory, suffix: ".cert").map { certificate in
+            let key = certificate.dropLast("cert".count) + "key"
+            return Self.list([certificate, keyFiles.first { $0 == key } ?? certificate])
+        }
+        var lines: [String] = []
+        if !authorities.isEmpty { lines.append("ca = \(Self.list(authorities))") }
+        if !pairs.isEmpty { lines.append("client = [\(pairs.joined(separator: ", "))]") }
+        return lines
+    }
+
+    private func addingMirror(for registry: RegistryHost, to present: String, at path: String)
+        throws(SettingsError) -> String
+    {
+        let root = try TOMLNode(present, in: path)
+        let hosts = root["host"]?.members ?? [:]
+        let url = "\(machine.mirror)/v2/\(registry)"
+        guard hosts[url] == nil else { return present }
+        var keys: [String] = []
+        var tables = Self.table(for: url) + ["  override_path = true"]
+        if client == .docker {
+            let copied = hosts.isEmpty ? try dockerSettings(for: registry) : nil
+            let server =
+                root["server"] == nil
+                ? ["server = \(StringLiteral.quoted(copied?.server ?? Self.server(of: registry)))"] : []
+            let capabilities = "capabilities = \(Self.list(MirrorSettings.serverCapabilities))"
+            keys = server + (root["capabilities"] == nil ? [capabilities] : [])
+            tables += copied?.tables ?? []
+        }
+        // Clients try the hosts in the order of the file.
+        let firstHost = hosts.values.compactMap(\.line).min().map { $0 - 1 }
+        var text = MarkedText.inserting(tables, into: present, at: firstHost)
+        if !keys.isEmpty { text = MarkedText.inserting(keys, into: text, at: 0) }
+        let result = try? TOMLNode(text, in: path)
+        let isBeforeTable = firstHost.map {
+            TextDecoding.trimmed(MarkedText.lines(of: present.utf8)[$0]).hasPrefix("[")
+        }
+        guard isBeforeTable != false, result?["host"]?.members[url] != nil else {
+            throw SettingsError(path, "does not list its mirrors as [host.\"URL\"] tables")
+        }
+        return text
+    }
+
+    /// dockerd ignores `registry-mirrors` and `insecure-registries` for a registry whose file lists a host.
+    private func dockerSettings(for registry: RegistryHost) throws(SettingsError) -> (
+        server: String, tables: [String]
+    ) {
+        let insecure = machine.docker?.insecureRegistries ?? []
+        var urls =
+            registry == .dockerHub ? machine.docker?.settings?.strings(at: ["registry-mirrors"]) ?? [] : []
+        var server = Self.server(of: registry)
+        // Insecure means HTTPS without verification, and then plain HTTP.
+        let isInsecure = insecure.contains(registry.text) && registry != .dockerHub
+        if isInsecure {
+            urls.append(server)
+            server = "http://\(registry)"
+        }
+        var tables: [String] = []
+        var seen: Set<String> = []
+        for url in urls where seen.insert(url).inserted {
+            let host = url.split(separator: "/").dropFirst().first.map(String.init) ?? url
+            let isRegistry = isInsecure && host == registry.text
+            tables += Self.table(for: url, capabilities: isRegistry ? MirrorSettings.serverCapabilities : nil)
+            if insecure.contains(host) { tables.append("  skip_verify = true") }
+            tables += try certificateKeys(in: "\(directories[0])/\(host)").map { "  " + $0 }
+        }
+        return (server, tables)
+    }
+
+    private static func server(of registry: RegistryHost) -> String {
+        "https://" + (registry == .dockerHub ? "registry-1.docker.io" : registry.text)
+    }
+
+    private static func table(for url: String, capabilities: [String]? = nil) -> [String] {
+        [
+            "[host.\(StringLiteral.quoted(url))]",
+            "  capabilities = \(list(capabilities ?? MirrorSettings.nodeCapabilities))",
+        ]
+    }
+
+    private static func list(_ texts: [String]) -> String {
+        "[" + texts.map(StringLiteral.quoted).joined(separator: ", ") + "]"
+    }
+}

@@ -1,0 +1,21 @@
+/// A program, or a family of programs with common settings, that edgenode configures on its own machine.
+package enum MachineClient: String, Codable, CaseIterable, Sendable {
+    case docker
+    case containerd
+    /// Also buildah, skopeo and CRI-O.
+    case podman
+    case buildkit
+    case k3s
+    case rke2
+    case go
+
+    /// The client is installed if one of these programs is.
+    var programs: [String] {
+        switch self {
+        case .docker: ["dockerd"]
+        case .podman: ["podman", "skopeo", "buildah", "crio"]
+        case .buildkit: ["buildkitd"]
+        case .containerd, .k3s, .rke2, .go: [rawValue]
+        }
+    }
+}

@@ -1,0 +1,158 @@
+import ContainerdConfig
+import FleetModel
+import Glibc
+import NodeConfig
+import NodeEnvironment
+import Problems
+import Support
+import Upstream
+
+/// Configures the clients of the node's own machine, and undoes that (Sources/Node/client-nodes.md).
+package struct ClientSetup: Sendable {
+    package struct Request: Sendable {
+        let facts: SetupFacts
+        let dataDirectory: String
+        package var isDryRun = false
+        /// Whether dockerd may be restarted even if that stops containers.
+        package var restartsDocker = false
+
+        package init(_ info: ClientSetupInfo, for configuration: NodeConfiguration) {
+            facts = SetupFacts(info, of: configuration)
+            dataDirectory = configuration.node.dataDirectory
+        }
+    }
+
+    private static let lockTimeout = Duration.seconds(300)
+    private static let updateLimit = 10
+
+    private let root: MachineRoot
+
+    /// - Parameter root: `/`, or a directory that stands for a machine that is not running.
+    package init(root: String) throws(CommandFailure) { self.root = try MachineRoot(root) }
+
+    /// - Throws: `CommandFailure` if no file could be changed. All other failures are in the report.
+    package func configure(_ request: Request) async throws -> SetupReport {
+        try await withRecords(isDryRun: request.isDryRun) { records in
+            let machine = Machine(root, task: .configure, records: records, facts: request.facts)
+            machine.dataDirectory = request.dataDirectory
+            var notes: [String] = []
+            if !machine.hasProxySocket {
+                guard let address = request.facts.nodeAddress else {
+                    throw CommandFailure(
+                        .configuration,
+                        "without systemd, clients need plain HTTP on a fixed port of 127.0.0.1; add one to node.listen"
+                    )
+                }
+                machine.mirror = address
+                notes.append(
+                    "without systemd and the package's units, the clients use the node's own port; "
+                        + "run `edgenode clients configure` again when the site gets new registries or modules"
+                )
+            }
+            var run = SetupRun(
+                on: machine, isDryRun: request.isDryRun, restartsDocker: request.restartsDocker)
+            var report = try run.perform()
+            if machine.clients.isEmpty {
+                notes.append(
+                    "no supported client is installed; run `edgenode clients configure` after you install one"
+                )
+            }
+            report.notes += notes
+            return report
+        }
+    }
+
+    /// Follows the node's `setup.json` and the user's files, for the clients that `configure` has found. Everything
+    /// else comes from the records, which only root can write.
+    package func update() async throws -> SetupReport {
+        try await withRecords(isDryRun: false) { records in
+            guard let directory = records.setup?.dataDirectory else { return SetupReport(isDryRun: false) }
+            do { return try update(from: directory) } catch {
+                let problem = Problem(.localClientsOutdated, ["reason": "\(error)"])
+                try? SetupResult(entries: [.init(problem)]).write(to: directory)
+                throw error
+            }
+        }
+    }
+
+    /// systemd misses a change of the file while the update runs, so this repeats until the file is as it was read.
+    private func update(from dataDirectory: String) throws -> SetupReport {
+        var report = SetupReport(isDryRun: false)
+        var applied: SetupFacts?
+        for _ in 1...Self.updateLimit {
+            let records = try SetupRecords(in: root)
+            guard let setup = records.setup else { break }
+            let facts = try SetupFacts.read(from: dataDirectory) ?? setup.facts
+            guard facts != applied else { break }
+            let machine = Machine(root, task: .update, records: records, facts: facts)
+            machine.dataDirectory = dataDirectory
+            machine.mirror = try UpstreamURL(parsing: setup.mirror).origin
+            var run = SetupRun(on: machine, isDryRun: false)
+            let earlierFiles = report.files
+            report = try run.perform()
+            report.files = earlierFiles + report.files
+            applied = facts
+        }
+        return report
+    }
+
+    /// Needs neither the node, its configuration nor a network.
+    package func restore(isDryRun: Bool) async throws -> SetupReport {
+        try await withRecords(isDryRun: isDryRun) { records in
+            let machine = Machine(
+                root, task: .restore, records: records, facts: records.setup?.facts ?? SetupFacts())
+            machine.dataDirectory = records.setup?.dataDirectory ?? ""
+            var run = SetupRun(on: machine, isDryRun: isDryRun)
+            return try run.perform()
+        }
+    }
+
+    /// Runs `body` as root on a thread of its own, and unless it is a dry run, under the lock of the records.
+    private func withRecords(isDryRun: Bool, _ body: @escaping @Sendable (SetupRecords) throws -> SetupReport)
+        async throws -> SetupReport
+    {
+        let pool = try BlockingPool(name: "clients", threads: 1)
+        return try await pool.run {
+            try ProcessUser.asRoot {
+                guard geteuid() == 0 || !root.isLive else {
+                    throw CommandFailure(
+                        .noPermission, "the clients' settings belong to root; run this with sudo")
+                }
+                // `join` has taken the group of the node's user.
+                if geteuid() == 0 { Account.setThreadFileAccess(user: 0, group: 0) }
+                do {
+                    return isDryRun
+                        ? try body(SetupRecords(in: root)) : try locked { try body(SetupRecords(in: root)) }
+                } catch let error as SettingsError {
+                    throw CommandFailure(.cannotCreate, "\(error); no setting was changed")
+                }
+            }
+        }
+    }
+
+    private func locked(_ body: () throws -> SetupReport) throws -> SetupReport {
+        let directory = root.locate(SetupRecords.directory)
+        let parents = root.missingDirectories(above: SetupRecords.directory).map(root.locate)
+        let lock = DirectoryLock(directory)
+        let deadline = ContinuousClock.now + Self.lockTimeout
+        while true {
+            for parent in parents { mkdir(parent, 0o755) }
+            guard mkdir(directory, 0o700) == 0 || errno == EEXIST else {
+                // Without the directory there are no records, so a restore has nothing to protect.
+                return try body()
+            }
+            // The run that held the lock may have removed the directory.
+            if lock.acquire(), access(directory, F_OK) == 0 { break }
+            guard ContinuousClock.now < deadline else {
+                throw CommandFailure(
+                    .unavailable, "another `edgenode clients` command is still running; try again later")
+            }
+            usleep(100_000)
+        }
+        defer {
+            for empty in [directory] + parents.reversed() { rmdir(empty) }
+            withExtendedLifetime(lock) {}
+        }
+        return try body()
+    }
+}

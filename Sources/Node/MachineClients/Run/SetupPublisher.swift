@@ -1,0 +1,61 @@
+import ClientConfig
+import Logging
+import NodeConfig
+import Problems
+import Support
+
+/// The node's side of its own machine's clients. It reports their problems, and writes `setup.json`, upon which systemd
+/// runs `edgenode clients update`. It writes nothing unless the clients are configured.
+package struct SetupPublisher {
+    private static let pollInterval = Duration.seconds(2)
+    /// While a problem lasts, the file is written this often, so that the update notices a repair.
+    private static let retryInterval = Duration.seconds(300)
+    private static let source = ProblemSource.node("local clients")
+
+    private let dataDirectory: String
+    private let logger: Logger
+    private var published: SetupFacts?
+    private var publishedAt = ContinuousClock.now
+    private var reportedCount = 0
+
+    private init(dataDirectory: String, logger: Logger) {
+        self.dataDirectory = dataDirectory
+        self.logger = logger
+    }
+
+    /// Runs until the task is cancelled.
+    package static func run(logger: Logger, configuration: @Sendable () -> NodeConfiguration) async {
+        var publisher = SetupPublisher(dataDirectory: configuration().node.dataDirectory, logger: logger)
+        repeat {
+            do { try await publisher.poll(configuration()) } catch {
+                logger.problems.set(Problem(.localClientsOutdated, ["reason": "\(error)"]), for: source)
+            }
+        } while (try? await Task.sleep(for: pollInterval)) != nil
+    }
+
+    private mutating func poll(_ configuration: NodeConfiguration) async throws {
+        let directory = dataDirectory
+        let state = try await StateFile.onThread {
+            try SetupResult.read(from: directory).map {
+                (all: $0.entries.count, current: try $0.currentProblems())
+            }
+        }
+        guard let state else {
+            published = nil
+            return logger.problems.set([], for: Self.source)
+        }
+        // A daemon has restarted, and its pulls can now be checked.
+        let hasRestarted = state.current.count < min(state.all, reportedCount)
+        reportedCount = state.current.count
+        let isDue = state.all > 0 && ContinuousClock.now - publishedAt >= Self.retryInterval
+        if !configuration.lacksHeadOfficeNames {
+            let facts = SetupFacts(configuration.clientFacts, of: configuration)
+            if facts != published || hasRestarted || isDue {
+                try await StateFile("\(directory)/\(SetupFacts.fileName)").save(json: facts)
+                published = facts
+                publishedAt = .now
+            }
+        }
+        logger.problems.set(state.current, for: Self.source)
+    }
+}

@@ -1,0 +1,54 @@
+import Glibc
+import Problems
+import Support
+
+/// The problems of the last `configure` or `update`, which root leaves in the data directory for the node to report
+/// (Sources/ChunkStore/store-format.md). The file exists while the machine's clients are configured.
+package struct SetupResult: Codable, Equatable, Sendable {
+    struct Entry: Codable, Equatable, Sendable {
+        let problem: Problem
+        /// A daemon's file. The problem ends when that no longer has the stamp.
+        let until: String?
+        let stamp: String?
+
+        init(_ problem: Problem, until: String? = nil, stamp: String? = nil) {
+            self.problem = problem
+            self.until = until
+            self.stamp = stamp
+        }
+    }
+
+    package static let fileName = "setup-result.json"
+
+    var entries: [Entry]
+
+    /// Returns nil if the clients are not configured. Blocks.
+    package static func read(from dataDirectory: String) throws -> SetupResult? {
+        try StateFile("\(dataDirectory)/\(fileName)").read(SetupResult.self)
+    }
+
+    /// Returns the problems that have not ended by themselves. Blocks.
+    package func currentProblems() throws -> [Problem] {
+        let root = try MachineRoot("/")
+        return entries.filter { $0.until.map(root.stamp) == $0.stamp }.map(\.problem)
+    }
+
+    /// The node's user controls the directory, so no link in it is followed. Blocks.
+    func write(to dataDirectory: String) throws {
+        let file = try AtomicFile("\(dataDirectory)/\(Self.fileName)")
+        var directory = stat()
+        var code = try JSONCoding.encode(self).withUnsafeBytes { writeAll($0, to: file.descriptor) }
+        if code == 0, geteuid() == 0, stat(dataDirectory, &directory) == 0 {
+            code = fchown(file.descriptor, directory.st_uid, directory.st_gid) == 0 ? 0 : errno
+        }
+        guard code == 0 else {
+            throw MachineRoot.failure("written", "\(dataDirectory)/\(Self.fileName)", code)
+        }
+        try file.commit()
+    }
+
+    static func remove(from dataDirectory: String) {
+        unlink("\(dataDirectory)/\(fileName)")
+        unlink("\(dataDirectory)/\(SetupFacts.fileName)")
+    }
+}

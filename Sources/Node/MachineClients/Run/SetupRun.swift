@@ -1,0 +1,127 @@
+import Problems
+import Support
+
+/// One run of `configure`, `update` or `restore`: inspects the machine, makes a plan, applies it and checks the result.
+/// Blocks.
+struct SetupRun {
+    private let machine: Machine
+    private let restartsDocker: Bool
+    private var report: SetupReport
+
+    init(on machine: Machine, isDryRun: Bool, restartsDocker: Bool = false) {
+        self.machine = machine
+        self.restartsDocker = restartsDocker
+        report = SetupReport(isDryRun: isDryRun)
+    }
+
+    mutating func perform() throws -> SetupReport {
+        let saved = machine.records
+        let plan = try planAfterReplacement()
+        report.notes += plan.notes
+        report.problems += plan.refusals
+        noteInput()
+        var changes = FileChanges(plan, on: machine)
+        if let path = plan.containerdConfigFile, changes.includes(anyOf: [path]), machine.root.isLive,
+            machine.root.exists(ContainerdSetup.socket)
+        {
+            machine.records.outdatedContainerd = machine.root.stamp(of: ContainerdSetup.socket)
+        }
+        let actions = DaemonActions(plan, changes, on: machine, restartsDocker: restartsDocker)
+        let commands = (plan.commands + actions.commands).filter {
+            $0.ifChanged.map(changes.includes) ?? true
+        }
+        let preparations = commands.filter { $0.stage == .beforeFiles }
+        if machine.task != .restore { try changes.checkWritable() }
+        if report.isDryRun {
+            for command in preparations { try run(command) }
+        } else {
+            do { try changes.apply { for command in preparations { try run(command) } } } catch {
+                // If this fails too, the pending records remain, and they also describe the unchanged files.
+                try? saved.save(in: machine.root)
+                throw error
+            }
+        }
+        report.add(changes, on: machine)
+        for command in commands where command.stage == .afterFiles {
+            do { try run(command) } catch {
+                report.problems.append(
+                    Problem(.localCommandFailed, subject: command.summary, ["reason": "\(error)"]))
+            }
+        }
+        report.notes += actions.notes
+        if !report.isDryRun { try finish(plan, actions, saved: saved) }
+        report.problems += actions.pending.map(\.problem)
+        return report
+    }
+
+    private func makePlan() -> ClientPlan {
+        machine.inspect()
+        return machine.task == .restore ? ClientPlan(restoring: machine) : ClientPlan(configuring: machine)
+    }
+
+    private mutating func planAfterReplacement() throws -> ClientPlan {
+        let first = makePlan()
+        let replacements = first.commands.filter { $0.stage == .replacement }
+        guard !replacements.isEmpty else { return first }
+        try FileChanges(first, on: machine).checkWritable()
+        for command in replacements { try run(command) }
+        machine.ignoresScript = report.isDryRun
+        return makePlan()
+    }
+
+    private func noteInput() {
+        guard machine.task != .restore else { return }
+        machine.records.setup = SetupRecords.Setup(
+            dataDirectory: machine.dataDirectory, mirror: "\(machine.mirror)", clients: machine.clients,
+            facts: machine.facts, dockerReadsHostsFiles: machine.docker?.readsHostsFiles ?? false)
+    }
+
+    /// Below a root directory, no command applies.
+    private mutating func run(_ command: PlannedCommand) throws {
+        guard machine.root.isLive else {
+            return report.notes.append("on the running machine, \(command.summary)")
+        }
+        if !report.isDryRun {
+            do { try command.perform(machine) } catch  where command.stage != .afterFiles {
+                throw CommandFailure(.cannotCreate, "cannot \(command.summary): \(error)")
+            }
+        }
+        report.commands.append(command.summary)
+    }
+
+    private mutating func finish(_ plan: ClientPlan, _ actions: DaemonActions, saved: SetupRecords) throws {
+        if machine.task == .restore {
+            if !machine.dataDirectory.isEmpty { SetupResult.remove(from: machine.dataDirectory) }
+            // The files that could not be restored keep their records for the next attempt.
+            var remaining = SetupRecords()
+            remaining.files = machine.records.files
+            remaining.directories = machine.records.directories
+            return try remaining.save(in: machine.root)
+        }
+        if machine.root.isLive { check(plan, waiting: actions.waiting) }
+        do {
+            if machine.records != saved || report.changed { try machine.records.save(in: machine.root) }
+            let entries = report.problems.map { SetupResult.Entry($0) } + actions.pending
+            try SetupResult(entries: entries).write(to: machine.dataDirectory)
+        } catch {
+            report.problems.append(Problem(.localClientsOutdated, ["reason": "\(error)"]))
+        }
+    }
+
+    private mutating func check(_ plan: ClientPlan, waiting: [MachineClient]) {
+        let due = machine.task == .configure ? machine.clients : machine.records.unverified
+        let checks = plan.checks.filter { due.contains($0.client) && !waiting.contains($0.client) }
+        // dockerd applies a reload a moment after the signal, which this request allows for.
+        if report.changed { machine.inspect() }
+        let result = FinalCheck(checks, on: machine)
+        report.checked = result.checked
+        report.unchecked = result.unchecked
+        for client in due where [.buildkit, .k3s, .rke2].contains(client) {
+            report.unchecked.append("\(client.rawValue), because this command cannot pull through it")
+        }
+        report.problems += result.problems
+        machine.records.unverified = MachineClient.allCases.filter {
+            result.unverified.contains($0) || waiting.contains($0)
+        }
+    }
+}
