@@ -10,7 +10,9 @@ struct StagedFile {
 
     /// Creates the directories and a temporary file with the owner and mode of the present one. A symbolic link stays,
     /// and its target is replaced.
-    init(_ bytes: [UInt8], for path: String, in root: MachineRoot) throws(SettingsError) {
+    init(_ bytes: [UInt8], for path: String, in root: MachineRoot, isSecret: Bool = false)
+        throws(SettingsError)
+    {
         for directory in root.missingDirectories(above: path) {
             let location = root.locate(directory)
             // A user's settings are private, and the umask must not hide the system's.
@@ -33,7 +35,8 @@ struct StagedFile {
         if let present, fchown(descriptor, present.st_uid, present.st_gid) != 0 {
             throw MachineRoot.failure("written with its owner", path)
         }
-        guard fchmod(descriptor, (present?.st_mode ?? 0o644) & 0o7777) == 0, fsync(descriptor) == 0 else {
+        let mode = isSecret ? 0o600 : present?.st_mode ?? 0o644
+        guard fchmod(descriptor, mode & 0o7777) == 0, fsync(descriptor) == 0 else {
             throw MachineRoot.failure("written", path)
         }
     }

@@ -10,6 +10,8 @@ package struct ClientPlan {
         package let client: MachineClient
         /// The user in whose home the file is.
         package let account: Account?
+        /// Whether a new file is readable only by its owner, and its content is never shown.
+        package var isSecret = false
         /// Applied in order to the file without edgenode's changes.
         package var edits: [FileEdit]
     }
@@ -41,12 +43,14 @@ package struct ClientPlan {
     package init() {}
 
     package mutating func edit(
-        _ path: String, _ edit: FileEdit, for client: MachineClient, as account: Account? = nil
+        _ path: String, _ edit: FileEdit, for client: MachineClient, as account: Account? = nil,
+        isSecret: Bool = false
     ) {
         if let index = files.firstIndex(where: { $0.path == path }) {
             files[index].edits.append(edit)
         } else {
-            files.append(File(path: path, client: client, account: account, edits: [edit]))
+            files.append(
+                File(path: path, client: client, account: account, isSecret: isSecret, edits: [edit]))
         }
     }
 

@@ -8,6 +8,7 @@ struct FileChanges {
         let path: String
         let client: MachineClient
         let account: Account?
+        let isSecret: Bool
         /// Nil if the file does not exist.
         let current: [UInt8]?
         let wanted: [UInt8]?
@@ -66,7 +67,9 @@ struct FileChanges {
         pendingFiles[path] = record
         for directory in missing { newDirectories.updateValue(file.account, forKey: directory) }
         changes.append(
-            Change(path: path, client: file.client, account: file.account, current: current, wanted: wanted))
+            Change(
+                path: path, client: file.client, account: file.account, isSecret: file.isSecret,
+                current: current, wanted: wanted))
     }
 
     private static func digests(of contents: [[UInt8]?]) -> [String] {
@@ -99,7 +102,9 @@ struct FileChanges {
         var staged: [String: StagedFile] = [:]
         do {
             for change in changes where change.account == nil && !isRestoring {
-                staged[change.path] = try change.wanted.map { try StagedFile($0, for: change.path, in: root) }
+                staged[change.path] = try change.wanted.map {
+                    try StagedFile($0, for: change.path, in: root, isSecret: change.isSecret)
+                }
             }
             try prepare()
         } catch {

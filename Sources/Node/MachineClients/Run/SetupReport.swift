@@ -110,6 +110,7 @@ package struct SetupReport: Encodable, Sendable {
     }
 
     private static func difference(of change: FileChanges.Change) -> [String] {
+        guard change.wanted != nil, !change.isSecret else { return [] }
         let before = MarkedText.lines(of: change.current ?? [])
         let difference = MarkedText.lines(of: change.wanted ?? []).difference(from: before)
         return (difference.removals + difference.insertions).map { step in
