@@ -332,7 +332,7 @@ let node: [Target] = [
         [
             "OperatorAPI",
             "Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "FleetModel", "StatusReport",
-            "CEmbeddedFiles",
+            "CEmbeddedFiles", "Problems",
         ], compact),
     library(
         "NodeConfig",

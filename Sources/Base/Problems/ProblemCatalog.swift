@@ -16,7 +16,9 @@ package enum ProblemCatalog {
 
     /// Whether only the head office raises a code, so that a site's claim of it must not become a command to run.
     package static func isHeadOfficeCode(of problem: Problem) -> Bool {
-        let aboutReports: [ProblemCode] = [.problemsOmitted, .alarmsOmitted, .olderNodeAlarm]
+        let aboutReports: [ProblemCode] = [
+            .problemsOmitted, .alarmsOmitted, .olderNodeAlarm, .clientNodeCloned,
+        ]
         let codes = headOffice.codes + fleet.codes + failedPulls.codes
         return codes.contains(where: problem.has) && !aboutReports.contains(where: problem.has)
     }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FleetModel
 import FoundationEssentials
 import NodeCluster
 import NodeConfig
@@ -10,7 +11,7 @@ import Support
 struct PeersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "peers",
-        abstract: "List cluster members and the measured speed of each source.",
+        abstract: "List cluster members, client nodes and the measured speed of each source.",
         discussion: """
             The second table has the reachable members, the bucket, the parent and the upstreams, in the order \
             in which the node would ask them for a layer that they all have.
@@ -20,6 +21,20 @@ struct PeersCommand: AsyncParsableCommand {
               edgenode peers --json
             """)
 
+    /// The JSON of the command: the cluster's summary, and `clientNodes` if there are any.
+    private struct Listing: Encodable {
+        private enum CodingKeys: CodingKey { case clientNodes }
+
+        let report: ClusterSummary
+        let clientNodes: [MachineList.Machine]
+
+        func encode(to encoder: any Encoder) throws {
+            try report.encode(to: encoder)
+            var container = encoder.container(keyedBy: CodingKeys.self)
+            if !clientNodes.isEmpty { try container.encode(clientNodes, forKey: .clientNodes) }
+        }
+    }
+
     @Flag(name: .long, help: "Print the list as JSON.") var json = false
     @OptionGroup var location: NodeAddressOptions
 
@@ -28,12 +43,21 @@ struct PeersCommand: AsyncParsableCommand {
     static func show(_ options: ConfigurationOptions, url: String? = nil, json: Bool) async throws {
         let found = if let url { try await NodeClient(url: url).cluster() } else { try await report(options) }
         guard let report = found else { throw CommandFailure(.unavailable, "that node is not in a cluster") }
+        let client = try url.map { try NodeClient(url: $0) } ?? options.loadForRunningNode().runningNode()
+        let clientNodes = await client.machines(ofSite: nil) ?? MachineList()
         guard !json else {
+            let listing = Listing(report: report, clientNodes: clientNodes.machines)
             let encoder = JSONEncoder(formatting: [.prettyPrinted, .sortedKeys])
-            Terminal.show(String(decoding: try encoder.encode(report), as: UTF8.self))
+            Terminal.show(String(decoding: try encoder.encode(listing), as: UTF8.self))
             return
         }
-        for line in table(report) { Terminal.show(line) }
+        for line in table(report) + lines(of: clientNodes) { Terminal.show(line) }
+    }
+
+    private static func lines(of clientNodes: MachineList) -> [String] {
+        guard !clientNodes.machines.isEmpty else { return [] }
+        let notes = clientNodes.problemLines + [clientNodes.incompleteNotice].compactMap(\.self)
+        return Table.machines(clientNodes, in: .text).paragraph + notes.map(TerminalText.line)
     }
 
     static func report(_ options: ConfigurationOptions) async throws -> ClusterSummary {

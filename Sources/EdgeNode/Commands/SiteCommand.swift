@@ -119,14 +119,17 @@ struct SiteCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show a site's settings, nodes, valid tokens and problems.")
+            abstract: "Show a site's settings, machines, valid tokens and problems.")
 
         @Argument(help: "The site's name.") var name: String
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
             let client = try options.location.client()
-            try options.show(try await client.call(SiteRoutes.list, name), as: SiteText.details)
+            var listing = try await client.call(SiteRoutes.list, name)
+            let machines = await client.machines(ofSite: name)?.machines
+            for index in listing.sites.indices { listing.sites[index].machines = machines }
+            try options.show(listing, as: SiteText.details)
             guard !options.json else { return }
             let site = try await client.fleet().sites.first { $0.name == name }
             site.map(SiteText.problems)?.forEach(Terminal.show)

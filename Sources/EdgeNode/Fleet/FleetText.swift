@@ -26,7 +26,7 @@ enum FleetText {
         let table = layout.lines(ofSites: fleet.sites.mostUrgentFirst, state: \.state.rawValue) {
             Table.sites($0, rollouts: fleet.rollouts, in: .text)
         }
-        return summary + table
+        return summary + table + (fleet.clientNodeSummary.map { ["", $0] } ?? [])
     }
 
     static func candidates(_ candidates: [FleetStatus.Candidate]) -> [String] {
@@ -94,7 +94,7 @@ enum FleetText {
     private static func upgrades(_ status: RolloutStatus) -> [String] {
         let complete = status.sites.filter { $0.progress.state == .complete }
         let upgraded = complete.count { $0.progress.run?.state == .succeeded }
-        let holding = complete.filter { $0.progress.run == nil }.map(\.name)
+        let holding = complete.filter { !$0.progress.hasRunner }.map(\.name)
         let count = "installed at \(pluralize(upgraded, "site"))"
         guard !holding.isEmpty else { return [count] }
         let rest = holding.count > 10 ? " and \(holding.count - 10) more" : ""

@@ -6,6 +6,10 @@ import Support
 extension NodeClient {
     func fleet() async throws -> FleetStatus { try await call(FleetRoutes.status, ()) }
 
+    /// Returns nil if the node cannot say, as one of release 0.5.0.
+    /// - Parameter site: nil for the client nodes of the node's own cluster.
+    func machines(ofSite site: String?) async -> MachineList? { try? await call(FleetRoutes.machines, site) }
+
     /// Changes a rollout, unless the node is too old to check the request's precondition.
     func changeRollout<Argument>(
         _ route: OperatorRoute<RolloutRequest<Argument>, RolloutChange>, _ request: RolloutRequest<Argument>

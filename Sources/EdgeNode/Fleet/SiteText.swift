@@ -23,6 +23,7 @@ enum SiteText {
                 ["parent", site.parent ?? ""], ["clients' pin", site.pin ?? ""],
             ]
             return TextTable.lines(rows.filter { !$0[1].isEmpty }) + table(site.nodes)
+                + Table.machines(MachineList(site.machines ?? []), in: .text).paragraph
                 + SettingsText.details(site.settings)
         } + table(listing.tokens) + authorityNotes(listing) + returnedNodes(listing)
     }

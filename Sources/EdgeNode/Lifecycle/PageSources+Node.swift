@@ -21,6 +21,10 @@ extension PageSources {
             meter.estimate(ofServer: $0, .upstream).roundTrip
         }
         rolloutHistory = { [service = fleet.service] in service.history(of: $0) }
+        machines = { [service = fleet.service] in service.machines(ofSite: $0) }
+        clientNodes = { [service = fleet.service] in
+            await service.clientNodesOfCluster(includesOtherZones: false)
+        }
         keyPin = {
             guard configuration.tls == nil else { return nil }
             return try? await DataDirectory.threads.get().run {

@@ -323,7 +323,12 @@ struct ServingComponents: Sendable {
             RolloutRoutes.handlers(service),
             SiteRoutes.handlers(
                 enrollment, nodeTokens: nodeTokens, candidates: service.candidates(ofSite:),
-                reports: service.reports(ofSites:), clientNodes: { _ in [] }),
+                reports: service.reports(ofSites:),
+                clientNodes: { site in
+                    service.clientNodes(ofSite: site).map {
+                        KnownClientNode(key: "\($0.state.key)", name: $0.state.name)
+                    }
+                }),
             SettingsRoutes.handlers(enrollment, reports: service.reports(ofSites:)),
             DiagnosticRoutes.handlers(service),
             ContentRoutes.handlers(contents, access: access),

@@ -60,6 +60,7 @@ package final class SiteService: Sendable {
     /// Reports to every uplink without waiting for a change.
     package func reportNow() { reporter.link.send(.reportRequested) }
 
+    package var voucher: ClientNodeVoucher { reporter.voucher }
     package var neighborhood: Neighborhood { reporter.neighborhood }
     package var diagnostics: SiteDiagnostics { reporter.diagnostics }
 
@@ -140,6 +141,12 @@ package final class SiteService: Sendable {
     /// This node's own progress with each rollout that targets it, or of which it keeps a revision.
     package var progress: [String: RolloutProgress] {
         reporter.entries.mapValues(\.progress).filter { $1.state != .untargeted || $1.activeRevision != nil }
+    }
+
+    /// - Parameter includesOtherZones: whether to ask the members across the WAN too.
+    package func clientNodesOfCluster(includesOtherZones: Bool) async -> MachineList {
+        await voucher.clientNodesOfCluster(
+            includesOtherZones: includesOtherZones, active: progress.compactMapValues(\.activeRevision))
     }
 
     private func watchRollouts() {

@@ -4,6 +4,7 @@ extension ProblemCatalog {
         codes: [
             .nodeOffline, .nodeCloned, .siteRenamed, .clockAhead, .clockBehind, .timeZoneDiffers,
             .nodeSuspended, .nodeRefused, .siteRolledBack, .problemsOmitted, .alarmsOmitted, .olderNodeAlarm,
+            .clientNodesUnknown, .clientNodeCloned,
         ])
 }
 
@@ -118,4 +119,21 @@ extension ProblemCode {
         remedy:
             "to acknowledge it and see any problem that it hides, run edgenode alarms --seen on that node, or upgrade the node"
     )
+
+    package static let clientNodesUnknown = ProblemCode(
+        "client_nodes_unknown", .warning,
+        summary: "the list of a node's client nodes has not arrived",
+        text: "the list of the client nodes of {subject} has not arrived completely",
+        remedy: """
+            the node sends it again with its next report; if the site reports through a regional parent, upgrade \
+            edgenode there
+            """,
+        isPublic: true)
+
+    package static let clientNodeCloned = ProblemCode(
+        "client_node_cloned", .error,
+        summary: "several machines use the key of a client node",
+        text: "several machines use the key of this client node, so its runs do not count",
+        remedy: "run edgenode join --new-key with a client token on each copy",
+        isPublic: true)
 }

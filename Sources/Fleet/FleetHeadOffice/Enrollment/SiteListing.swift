@@ -46,6 +46,8 @@ package struct SiteListing: Codable, Sendable {
         package var pin: String?
         /// Only in a listing of this site alone.
         package var settings: SiteSettings?
+        /// Only in the output of `edgenode site show`.
+        package var machines: [MachineList.Machine]?
 
         init?(id: String, in index: InventoryIndex) {
             guard let site = index.site(id: id) else { return nil }

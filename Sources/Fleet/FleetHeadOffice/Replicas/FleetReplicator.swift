@@ -268,6 +268,10 @@ actor FleetReplicator: InventoryReplicator {
         reports.remove(node)
         let sites = environment.inventory
         table.update { [reports] in $0.merge(reports, of: sites) }
+        guard reports.rows.values.contains(where: { $0.signed.report.clientNodes != nil }) else { return }
+        // A peer of release 0.5.0 has no lists. The sites then send theirs when they fail over.
+        guard let lists = try? await get("part=client-lists", from: peer) else { return }
+        try table.update { table in Result { try table.clientLists.restore(lists) } }.get()
     }
 
     private func pullPresence(from peer: NodeID) async throws {
@@ -338,6 +342,7 @@ actor FleetReplicator: InventoryReplicator {
             if fields.values("merges").isEmpty { try await prepareInventory(forLegacyPeer: peer) }
             return current.inventory.exported
         case "reports": return table.value.encoded
+        case "client-lists": return table.value.clientLists.encoded
         case "presence":
             let seconds = fields.values("seconds").first.flatMap { UInt32($0) } ?? 0
             let now = environment.clock.milliseconds

@@ -15,6 +15,13 @@ package enum FleetRoutes {
         .get, "/api/v1/fleet", summary: "shows the sites and rollouts", access: .statusReaders,
         request: .empty, response: .json(.snakeCase.withNewline), failures: .fleet, audit: .changesNothing)
 
+    /// The input is the name of a site, or nil for the client nodes of this node's cluster.
+    package static let machines = OperatorRoute<String?, MachineList>(
+        .get, "/api/v1/fleet/machines", summary: "lists the machines of a site", access: .statusReaders,
+        request: .init(
+            encode: { OutgoingRequest(query: [("site", $0)]) }, decode: { $0.query.values("site").first }),
+        response: .json(.snakeCase.withNewline), failures: .fleet, audit: .changesNothing)
+
     /// The input is the name of a site, the name or key of a node, or `*` for all refused nodes.
     package static let forget = OperatorRoute<String, Forgotten>(
         .delete, "/api/v1/fleet", summary: "forgets a site", access: .role(.admin, "to forget a site"),
@@ -27,6 +34,9 @@ package enum FleetRoutes {
     package static func handlers(_ fleet: FleetService) -> [OperatorHandler] {
         [
             status.handler { _, caller in await fleet.viewer(caller).view(of: fleet.status) },
+            machines.handler { site, caller in
+                await fleet.viewer(caller).view(of: try await fleet.machineList(ofSite: site))
+            },
             forget.handler { site, _ in Forgotten(nodes: try await fleet.forget(site)) },
         ]
     }
@@ -49,6 +59,14 @@ extension FleetService {
 
     func viewer(_ caller: OperatorCaller) async -> StatusViewer {
         await StatusViewer(caller.request, environment.access, admission: caller.admission)
+    }
+
+    fileprivate func machineList(ofSite name: String?) async throws -> MachineList {
+        guard let name else { return await clientNodesOfCluster(includesOtherZones: true) }
+        guard let list = machines(ofSite: name) else {
+            throw CommandFailure(.usage, "this node knows no site \(QuotedText(name)); see edgenode fleet")
+        }
+        return list
     }
 
     /// Removes the reports of a site or node, releases its holds, and returns the number of nodes.

@@ -23,6 +23,7 @@ package final class FleetService: Sendable {
     let sessions: PollSessions
     let logger: Logger
     private let tableFile: StateFile
+    private let clientListFile: StateFile
 
     /// Blocks.
     package init(
@@ -38,13 +39,25 @@ package final class FleetService: Sendable {
                 "failed to read \(directory)/reports; sites are listed again when they report: \(error)")
             table = Watched(FleetTable())
         }
+        clientListFile = StateFile("\(directory)/client-lists")
         site = SiteService(directory: directory, records: records, table: table, environment, logger: logger)
         publisher = RolloutPublisher(directory: directory, site: site, table: table, logger: logger)
         replicator = FleetReplicator(
             directory: directory, publisher: publisher, office: office, logger: logger)
         sessions = PollSessions(site: site, table: table, office: office, replicator: replicator)
+        restoreClientLists()
         connect()
         watchProblems()
+    }
+
+    /// Blocks.
+    private func restoreClientLists() {
+        do {
+            guard let bytes = try clientListFile.read() else { return }
+            try table.update { table in Result { try table.clientLists.restore(bytes) } }.get()
+        } catch {
+            logger.error("failed to read the lists of client nodes; sites send them again: \(error)")
+        }
     }
 
     var environment: FleetEnvironment { site.environment.value }
@@ -100,6 +113,7 @@ package final class FleetService: Sendable {
             group.addTask { await self.watchRecovery() }
             group.addTask { await self.replicator.run() }
             group.addTask { await self.keepTableSaved() }
+            group.addTask { await self.keepClientListsSaved() }
             group.addTask { await self.sessions.run() }
         }
         await publisher.cancelDeltas()
@@ -121,6 +135,23 @@ package final class FleetService: Sendable {
         if !table.value.rows.isEmpty { await saveTable() }
     }
 
+    /// A list that is lost in a crash is requested again with its node's next report.
+    private func keepClientListsSaved() async {
+        var saved = table.value.clientLists.revision
+        func save() async {
+            let lists = table.value.clientLists
+            guard lists.revision != saved else { return }
+            do { try await clientListFile.save(lists.encoded) } catch {
+                return logger.error("failed to save the lists of client nodes: \(error)")
+            }
+            saved = lists.revision
+        }
+        await PeriodicTask.run(every: .seconds(60), starting: .afterInterval, clock: clock.monotonic) {
+            await save()
+        }
+        await save()
+    }
+
     func saveTable() async {
         do { try await tableFile.save(table.value.encoded) } catch {
             logger.error("failed to save the reports of sites: \(error)")
@@ -129,8 +160,16 @@ package final class FleetService: Sendable {
 
     // MARK: status
 
-    /// The sites that report to this node, and the sites of the inventory and cluster members that should.
-    package var status: FleetStatus {
+    /// What the status of the sites is derived from.
+    private struct Sources {
+        let table: FleetTable
+        let rollouts: [Rollout]
+        let members: [FleetTable.Member]
+        let inventory: SiteDirectory
+        let own: FleetTable.OwnClientNodes?
+    }
+
+    private var sources: Sources {
         let (lists, peers) = (library.lists.value.values, environment.headOfficePeers.map(\.node))
         var table = table.value
         for peer in peers { table.remove(peer) }
@@ -149,12 +188,20 @@ package final class FleetService: Sendable {
         // A site that no node reports to knows only its own progress.
         let rollouts = lists.filter { $0.signer == node || !table.rows.isEmpty || !inventory.sites.isEmpty }
             .map(\.rollout)
-        var status = table.status(
-            of: rollouts, expecting: members, inventory: inventory, refused: refusedNodes,
-            now: clock.milliseconds)
+        let own = hasOwn ? site.voucher.own.flatMap { $0.hasRunners ? $0 : nil } : nil
+        return Sources(table: table, rollouts: rollouts, members: members, inventory: inventory, own: own)
+    }
+
+    /// The sites that report to this node, and the sites of the inventory and cluster members that should.
+    package var status: FleetStatus {
+        let sources = sources
+        var status = sources.table.status(
+            of: sources.rollouts, expecting: sources.members, inventory: sources.inventory,
+            refused: refusedNodes,
+            own: sources.own, now: clock.milliseconds)
         status.restoreSecondsLeft = restoreSecondsLeft
         status.recovery = recovery
-        if inventory.exists {
+        if sources.inventory.exists {
             let now = clock.milliseconds
             status.candidates = currentCandidates.map { $0.status(now: now) }.sorted {
                 ($0.site, $0.key) < ($1.site, $1.key)
@@ -166,6 +213,31 @@ package final class FleetService: Sendable {
             status.rollouts[index].canarySecondsLeft = publisher.canarySecondsLeft(summary.name)
         }
         return status
+    }
+
+    /// Returns the nodes and the client nodes of a site, or nil if this node knows no such site.
+    package func machines(ofSite name: String) -> MachineList? {
+        let sources = sources
+        let list = sources.table.machines(
+            ofSite: name, for: sources.rollouts, expecting: sources.members, inventory: sources.inventory,
+            own: sources.own, now: clock.milliseconds)
+        return list.map(addingTags)
+    }
+
+    /// - Parameter includesOtherZones: whether to ask the members across the WAN too.
+    package func clientNodesOfCluster(includesOtherZones: Bool) async -> MachineList {
+        addingTags(to: await site.clientNodesOfCluster(includesOtherZones: includesOtherZones))
+    }
+
+    private func addingTags(to list: MachineList) -> MachineList {
+        var list = list
+        for name in list.rolloutNames { list.add(publisher.history(of: name)?.releaseTags ?? [], of: name) }
+        return list
+    }
+
+    /// Returns the client nodes that the nodes of a site vouch for, sorted by name.
+    package func clientNodes(ofSite name: String) -> [VouchedClientNode] {
+        table.value.clientNodes(ofSite: name, inventory: environment.inventory, now: clock.milliseconds)
     }
 
     /// Leaves out the nodes that have been adopted, refused or made head office nodes since their last report.

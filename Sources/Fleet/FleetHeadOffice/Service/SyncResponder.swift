@@ -41,6 +41,9 @@ package struct SyncResponder: Responder {
                 if isForMembers, let answer = try fleet.site.neighborhood.answer(fields.values) {
                     return Self.binary(answer)
                 }
+                if isForMembers, !fields.values(ClientNodeVoucher.queryField).isEmpty {
+                    return Self.binary(fleet.site.voucher.answerToMember)
+                }
                 if !isForMembers { try await admit(request) }
                 if request.method == .post { return try await fleet.recoverList(from: request) }
                 if let name = fields.values("rollout").first {
@@ -48,6 +51,9 @@ package struct SyncResponder: Responder {
                         return .text(.forbidden, "only the nodes whose reports count may fetch rollouts")
                     }
                     return try await list(name, request, environment.access)
+                }
+                if let member = fields.values("member").first {
+                    return try addClientNodes(fields, of: member)
                 }
                 return try await recordReport(fields, request)
             } catch let denial as AccessDenial {
@@ -83,6 +89,20 @@ package struct SyncResponder: Responder {
         return fleet.reportingAddresses.value.value(for: request.client ?? "", now: fleet.clock.now) != nil
     }
 
+    private func clientListParts(in fields: QueryFields) throws(WireError) -> [[UInt8]] {
+        try ClientNodeList.parts(in: Base64URL.decode(fields.values("clients").first ?? "") ?? [])
+    }
+
+    /// The node's signed report has the hash of its list, so the parts need no login of their own.
+    private func addClientNodes(_ fields: QueryFields, of member: String) throws(WireError) -> Response {
+        guard let node = Base64URL.decode(member).flatMap(NodeID.init(bytes:)) else {
+            throw .malformed("the member's key is invalid")
+        }
+        let parts = try clientListParts(in: fields)
+        fleet.table.update { $0.clientLists.add(parts, of: node) }
+        return Self.binary([])
+    }
+
     private func recordReport(_ fields: QueryFields, _ request: Request) async throws -> Response {
         let signed = try SignedReport(parsing: Base64URL.decode(fields.values("report").first ?? "") ?? [])
         let neighbors = try PollRequest.neighbors(in: fields.values("for").first ?? "")
@@ -104,11 +124,12 @@ package struct SyncResponder: Responder {
         case .refused(let reason): return refuse(signed.report, reason)
         }
         let record = environment.inventory.site(ofNode: key)
-        let (outcome, row) = fleet.table.update {
-            (
-                $0.record(signed, isEnrolled: record != nil, now: fleet.clock.milliseconds),
-                $0.rows[signed.node]
-            )
+        let parts = try clientListParts(in: fields)
+        // Both change together, because a list that is out of date for a moment would restart a canary's time.
+        let (outcome, row, missingPages) = fleet.table.update { table in
+            let outcome = table.record(signed, isEnrolled: record != nil, now: fleet.clock.milliseconds)
+            table.clientLists.add(parts, of: signed.node)
+            return (outcome, table.rows[signed.node], table.clientLists.missingPages(of: signed))
         }
         guard outcome != .full else {
             return .text(
@@ -131,6 +152,7 @@ package struct SyncResponder: Responder {
         let snapshot = fleet.sessions.snapshot
         var reply = SyncReply(
             to: report, sequence: row?.signed.report.sequence ?? 0, rollouts: snapshot.rollouts)
+        reply.missingClientPages = missingPages
         let isCurrent = outcome == .recorded && row?.isCloned == false
         if record != nil {
             reply.wanted = fleet.lostLists(in: report)

@@ -26,13 +26,9 @@ extension NodeReport.Health {
     /// Returns the health with a code for every problem, in the words of this release.
     /// - Parameter node: the node, if the head office can apply remedies to it.
     func worded(for node: Problem.SiteNode?) -> Self {
-        func word(_ problem: Problem) -> Problem {
-            guard ProblemCatalog.isHeadOfficeCode(of: problem) else { return problem.worded(for: node) }
-            return problem.withoutFacts(remedy: "run edgenode doctor for that node")
-        }
         var health = classifyingSentence
-        health.activeProblems = health.activeProblems?.map(word)
-        health.alarmDetails = health.alarmDetails?.map(word)
+        health.activeProblems = health.activeProblems?.map { $0.wordedAsClaim(of: node) }
+        health.alarmDetails = health.alarmDetails?.map { $0.wordedAsClaim(of: node) }
         health.failedPulls = health.failedPulls?.map { $0.worded(for: node) }
         return health
     }
@@ -76,16 +72,25 @@ extension NodeReport.Health {
 
     /// Returns the health without text that can name content.
     func hidingMessages(behind placeholder: String) -> Self {
-        // A site chooses its facts, so even those of a public code may be anything. Only the counts stay.
-        func hide(_ problem: Problem) -> Problem {
-            let isCount = problem.has(.problemsOmitted) || problem.has(.alarmsOmitted)
-            return isCount ? problem : problem.withoutFacts(remedy: placeholder)
-        }
         var view = self
         view.problem = problem.map { _ in placeholder }
-        view.activeProblems = activeProblems?.map(hide)
-        view.alarmDetails = alarmDetails?.map(hide)
+        view.activeProblems = activeProblems?.map { $0.hidingClaim(behind: placeholder) }
+        view.alarmDetails = alarmDetails?.map { $0.hidingClaim(behind: placeholder) }
         view.failedPulls = failedPulls?.map { $0.hiding(behind: placeholder) }
         return view
+    }
+}
+
+/// A problem that another machine has reported.
+extension Problem {
+    /// - Parameter node: the node, if the head office can apply remedies to it.
+    func wordedAsClaim(of node: SiteNode?) -> Problem {
+        guard ProblemCatalog.isHeadOfficeCode(of: self) else { return worded(for: node) }
+        return withoutFacts(remedy: "run edgenode doctor for that node")
+    }
+
+    /// A site chooses its facts, so even those of a public code may be anything. Only the counts stay.
+    func hidingClaim(behind placeholder: String) -> Problem {
+        has(.problemsOmitted) || has(.alarmsOmitted) ? self : withoutFacts(remedy: placeholder)
     }
 }

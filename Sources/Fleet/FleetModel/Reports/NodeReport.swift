@@ -95,6 +95,7 @@ extension SignedReport {
             var shortened = report
             shortened.sections?.addCauses(of: report.health.failedPulls)
             if detailLimit == 0, report.sections != nil { shortened.sections = ReportSections() }
+            shortened.clientNodes = report.clientNodes
             shortened.sections?.addTraffic(of: report.health)
             let room = bodyLimit - Self.encode(shortened, key.id, detailLimit).count
             shortened.sections?.addProblems(of: report.health, room: max(room, Self.leastProblemRoom))

@@ -17,6 +17,26 @@ package struct RolloutProgress: Codable, Sendable, Equatable {
         var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
     }
 
+    /// The numbers of a site's client nodes that have a runner, by their state with the active revision.
+    package struct ClientRuns: Codable, Sendable, Equatable {
+        package var succeeded = 0
+        package var failed = 0
+        /// These three have no result yet. A pending one is switched on.
+        package var pending = 0
+        package var off = 0
+        package var unknown = 0
+
+        package init() {}
+
+        /// For example, `run by 2 of 3 client nodes (1 off)`.
+        package var summary: String {
+            let total = succeeded + failed + pending + off + unknown
+            let rest = [(failed, "failed"), (off, "off"), (unknown, "unknown")].filter { $0.0 > 0 }
+            let remark = rest.isEmpty ? "" : " (\(rest.map { "\($0.0) \($0.1)" }.joined(separator: ", ")))"
+            return "run by \(succeeded) of \(pluralize(total, "client node"))\(remark)"
+        }
+    }
+
     static let detailLimit = 400
 
     package var state: State
@@ -38,6 +58,8 @@ package struct RolloutProgress: Codable, Sendable, Equatable {
     package var clients: Int?
     /// The status of the program that runs the active revision. Nil without a runner.
     package var run: RunStatus?
+    /// In a site's progress. Nil unless a client node has a runner.
+    package var clientRuns: ClientRuns?
 
     package init(_ state: State, _ detail: String? = nil) { (self.state, self.detail) = (state, detail) }
 

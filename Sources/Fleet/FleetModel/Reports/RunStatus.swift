@@ -24,6 +24,8 @@ package struct RunStatus: Codable, Sendable, Equatable {
     package var exitStatus: Int?
     /// The end of a failed program's output, followed by the reason if it has no exit status.
     package var output: String?
+    /// In a site's progress: the name of the client node on which the program has failed. Reports do not carry it.
+    package var machine: String?
 
     package init(_ state: State, exitStatus: Int? = nil, output: String? = nil) {
         self.state = state
@@ -32,6 +34,8 @@ package struct RunStatus: Codable, Sendable, Equatable {
     }
 
     package var isPostponed: Bool { state == .pending && exitStatus == Self.postponement }
+
+    package var hasResult: Bool { state == .failed || state == .succeeded }
 
     /// The state as a clause, with the last line of the output.
     package var summary: String {
@@ -42,7 +46,8 @@ package struct RunStatus: Codable, Sendable, Equatable {
         case .succeeded: return "the program succeeded"
         case .failed:
             let cause = exitStatus.map { "exited with status \($0)" } ?? "did not finish"
-            return "the program \(cause)" + lastLine
+            let place = machine.map { " on \($0)" } ?? ""
+            return "the program \(cause)\(place)" + lastLine
         }
     }
 

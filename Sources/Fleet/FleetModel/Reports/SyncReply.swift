@@ -16,6 +16,8 @@ package struct SyncReply: Sendable, Equatable {
     package var session: PollSession?
     /// The signed diagnostic requests for the nodes of the site. Only a node with `NodeReport.sections` gets any.
     package var diagnostics: [[UInt8]] = []
+    /// The pages of the report's list of client nodes that the sender lacks, with one bit for each.
+    package var missingClientPages: UInt64 = 0
 
     /// Takes the place of a missing session if further fields follow.
     private static let noSession = PollSession(
@@ -41,12 +43,14 @@ package struct SyncReply: Sendable, Equatable {
         }
         writer.writeOptional(time)
         writer.writeBlock(profileHash ?? [])
-        let session = diagnostics.isEmpty ? session : session ?? Self.noSession
+        let continues = !diagnostics.isEmpty || missingClientPages != 0
+        let session = continues ? session ?? Self.noSession : session
         if !wanted.isEmpty || session != nil { writer.writeNumber(wanted.count) }
         for name in wanted { writer.writeText(name) }
         session?.write(to: &writer)
-        if !diagnostics.isEmpty { writer.writeNumber(diagnostics.count) }
+        if continues { writer.writeNumber(diagnostics.count) }
         for request in diagnostics { writer.writeBlock(request) }
+        if missingClientPages != 0 { writer.writeNumber(missingClientPages) }
         return writer.bytes
     }
 
@@ -74,5 +78,6 @@ package struct SyncReply: Sendable, Equatable {
         for _ in 0..<(try reader.readCount(limit: DiagnosticRequest.countLimit)) {
             diagnostics.append(Array(try reader.readBlock(limit: DiagnosticRequest.byteLimit)))
         }
+        if !reader.isAtEnd { missingClientPages = try reader.readNumber() }
     }
 }

@@ -11,6 +11,17 @@ extension FleetStatus {
         }
         return "\(pluralize(sites.count, "site")): \(counts.joined(separator: ", "))"
     }
+
+    /// For example, "43 client nodes: 40 on, 3 off". Nil if there are none.
+    package var clientNodeSummary: String? {
+        var all = ClientNodes()
+        for counts in sites.compactMap(\.clientNodes) {
+            all.on += counts.on
+            all.off += counts.off
+            all.unknown += counts.unknown
+        }
+        return all.count == 0 ? nil : "\(pluralize(all.count, "client node")): \(all.label)"
+    }
 }
 
 extension FleetStatus.Summary {
@@ -35,6 +46,7 @@ extension RolloutProgress {
         var facts = ["active: \(activeLabel(in: rollout))"]
         if let clients { facts.append("pulled by \(pluralize(clients, "client"))") }
         if let run { facts.append("program \(run.state.rawValue)") }
+        if let clientRuns { facts.append(clientRuns.summary) }
         return facts
     }
 }

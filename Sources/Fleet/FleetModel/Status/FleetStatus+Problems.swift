@@ -19,7 +19,10 @@ extension FleetStatus.Site {
     /// no longer hold.
     package var problems: [SiteProblem] {
         let ofSite = nodes.flatMap(\.observed) + offlineProblems + rolloutProblems
-        let all = ofSite.map { SiteProblem(problem: $0) } + nodes.flatMap(reportedProblems)
+        var all = ofSite.map { SiteProblem(problem: $0) } + nodes.flatMap(reportedProblems)
+        all += (clientNodes?.withProblems ?? []).flatMap {
+            Self.list($0.activeProblems, alarms: $0.alarmDetails, of: $0.name)
+        }
         return all.sorted { $0.severity > $1.severity }
     }
 
@@ -61,10 +64,13 @@ extension FleetStatus.Site {
     private func reportedProblems(of node: FleetStatus.Node) -> [SiteProblem] {
         guard node.state != .offline, let health = node.health?.classifyingSentence else { return [] }
         let name = nodes.count > 1 ? node.name : nil
-        let problems = health.activeProblems ?? []
+        return Self.list(health.activeProblems ?? [], alarms: health.alarmDetails ?? [], of: name)
+    }
+
+    private static func list(_ problems: [Problem], alarms: [Problem], of name: String?) -> [SiteProblem] {
         // A critical problem also raises an alarm, which is listed once the problem has ended.
         let present = Set(problems.map(\.identity))
-        let alarms = (health.alarmDetails ?? []).filter { !present.contains($0.identity) }
+        let alarms = alarms.filter { !present.contains($0.identity) }
         return problems.map { SiteProblem(problem: $0, node: name) }
             + alarms.reversed().map { SiteProblem(problem: $0, node: name, isAlarm: true) }
     }

@@ -6,7 +6,7 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         /// No report has arrived for four intervals.
         case offline
         case problem
-        /// A site in the inventory or a cluster member that has never reported.
+        /// A site in the inventory or a cluster member that has never reported, or whose list of client nodes is missing.
         case unknown
         case ok
     }
@@ -41,6 +41,8 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         /// Whether the inventory has the site. Nil without a readable inventory.
         package var enrolled: Bool?
         package var timeZone: String?
+        /// Nil if the site has none.
+        package var clientNodes: ClientNodes?
 
         package var versions: [String] { Set(nodes.compactMap(\.health?.version)).sorted() }
         package var alarms: Int { nodes.reduce(0) { $0 + ($1.health?.alarms ?? 0) } }
@@ -134,6 +136,7 @@ package struct FleetStatus: Codable, Sendable, Equatable {
                 view.sites[index].nodes[number].address = nil
                 view.sites[index].nodes[number].health = node.health?.hidingMessages(behind: placeholder)
             }
+            view.sites[index].clientNodes = site.clientNodes?.hidingMessages(behind: placeholder)
             view.sites[index].rollouts = site.rollouts.mapValues { $0.hidingFailure(behind: placeholder) }
         }
         return view

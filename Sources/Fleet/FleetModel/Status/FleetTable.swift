@@ -14,6 +14,19 @@ package struct FleetTable: Sendable {
         }
     }
 
+    /// The client nodes of this node, which signs rollouts.
+    package struct OwnClientNodes: Sendable {
+        let site: String
+        let source: SiteClientNodes.Source
+
+        package init(site: String, source: SiteClientNodes.Source) {
+            self.site = site
+            self.source = source
+        }
+
+        package var hasRunners: Bool { source.nodes.contains { !$0.runners.isEmpty } }
+    }
+
     package enum Outcome: Sendable { case recorded, replayed, full }
 
     /// The number of reports from which on only enrolled keys are added.
@@ -24,6 +37,8 @@ package struct FleetTable: Sendable {
     package private(set) var reportCount = 0
     /// Counts the changes of the reports.
     package private(set) var revision = 0
+    /// The client nodes that the latest reports vouch for.
+    package var clientLists = ReceivedClientLists()
     /// By the site that their latest report names.
     private var nodesBySite: [String: Set<NodeID>] = [:]
     private var clonedKeys: Set<NodeID> = []
@@ -44,6 +59,7 @@ package struct FleetTable: Sendable {
         }
         if let site { nodesBySite[site, default: []].insert(node) }
         rows[node] = row
+        clientLists.expect(row?.signed.report.clientNodes, from: node)
         revision += 1
         if row?.isCloned == true { clonedKeys.insert(node) } else { clonedKeys.remove(node) }
         if row?.isOldRelay == true { oldRelays.insert(node) } else { oldRelays.remove(node) }
@@ -125,10 +141,10 @@ package struct FleetTable: Sendable {
 
     package func status(
         of rollouts: [Rollout], expecting members: [Member], inventory: SiteDirectory = SiteDirectory(),
-        refused: [FleetStatus.RefusedNode] = [], now: Int64
+        refused: [FleetStatus.RefusedNode] = [], own: OwnClientNodes? = nil, now: Int64
     ) -> FleetStatus {
         let rollouts = rollouts.filter { !$0.removed }.sorted { $0.name < $1.name }
-        let sites = sites(expecting: members, inventory: inventory, now: now)
+        let sites = sites(expecting: members, inventory: inventory, own: own, now: now)
         var status = FleetStatus()
         status.sites = sites.keys.sorted().compactMap { sites[$0]?.status(of: rollouts) }
         status.refused = refused.isEmpty ? nil : refused
@@ -153,8 +169,41 @@ package struct FleetTable: Sendable {
         return status
     }
 
-    private func sites(expecting members: [Member], inventory: SiteDirectory, now: Int64) -> [String:
-        SiteReports]
+    /// Returns the client nodes of a site, sorted by name.
+    package func clientNodes(ofSite name: String, inventory: SiteDirectory, now: Int64) -> [VouchedClientNode]
+    {
+        sites(expecting: [], inventory: inventory, own: nil, now: now)[name]?.clientNodes.nodes ?? []
+    }
+
+    /// Returns nil if there is no such site.
+    package func machines(
+        ofSite name: String, for rollouts: [Rollout], expecting members: [Member], inventory: SiteDirectory,
+        own: OwnClientNodes?, now: Int64
+    ) -> MachineList? {
+        var sites = sites(expecting: members, inventory: inventory, own: own, now: now)
+        guard let site = sites.removeValue(forKey: name) else { return nil }
+        var list = site.machines(for: rollouts.filter { !$0.removed })
+        let absent = site.clientNodes.nodes.filter { $0.presence != .on }
+        guard !absent.isEmpty else { return list }
+        // This is only a remark, because a site must not be able to hide another site's machine or its failure.
+        var latest = Dictionary(absent.map { ($0.state.key, $0.state.sequence) }) { $1 }
+        for (other, reports) in sites {
+            for state in reports.clientNodes.nodes.map(\.state)
+            where state.sequence > latest[state.key] ?? .max {
+                latest[state.key] = state.sequence
+                guard let index = list.machines.firstIndex(where: { $0.key == "\(state.key)" }) else {
+                    continue
+                }
+                list.machines[index].movedTo = other
+            }
+        }
+        return list
+    }
+
+    private func sites(
+        expecting members: [Member], inventory: SiteDirectory, own: OwnClientNodes?, now: Int64
+    )
+        -> [String: SiteReports]
     {
         func empty(_ name: String) -> SiteReports { SiteReports(name, inventory: inventory, now: now) }
         var sites = inventory.sites.mapValues { empty($0.name) }
@@ -162,7 +211,7 @@ package struct FleetTable: Sendable {
             let key = "\(node)"
             let names = inventory.site(ofNode: key).map { [$0.name] } ?? row.reports.map(\.report.site.name)
             for name in Set(names) where inventory.refusal(of: key, claiming: name) == nil {
-                sites[name, default: empty(name)].add(row, key: key)
+                sites[name, default: empty(name)].add(row, key: key, clients: clientLists[node])
             }
         }
         for record in inventory.sites.values {
@@ -171,6 +220,7 @@ package struct FleetTable: Sendable {
         for member in members where !inventory.exists && rows[member.node] == nil {
             sites[member.site, default: empty(member.site)].expect(key: "\(member.node)", name: member.name)
         }
+        if let own { sites[own.site, default: empty(own.site)].add(own: own.source) }
         return sites
     }
 }

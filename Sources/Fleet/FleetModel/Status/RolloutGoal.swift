@@ -43,9 +43,9 @@ package struct RolloutGoal: Sendable {
             return .failed("the rollout has stopped at the canary \(canary): \(failure)")
         }
         let complete = sites.filter { $0.value.state == .complete }
-        let done = complete.count { !needsRun || $0.value.run?.state == .succeeded }
+        let done = complete.count { !needsRun || $0.value.hasRun }
         if isEnough(done, of: sites.count) { return .reached }
-        let lacking = needsRun ? complete.filter { $0.value.run == nil }.keys.sorted() : []
+        let lacking = needsRun ? complete.filter { !$0.value.hasRunner }.keys.sorted() : []
         if isEnough(sites.count - failures.count - lacking.count, of: sites.count) { return .waiting }
         if let first = failures.min(by: { $0.key < $1.key }) {
             return .failed("the release has failed at \(Self.list(failures.keys.sorted())): \(first.value)")
@@ -63,4 +63,11 @@ package struct RolloutGoal: Sendable {
     private static func list(_ names: [String]) -> String {
         names.prefix(3).joined(separator: ", ") + (names.count > 3 ? " and \(names.count - 3) more" : "")
     }
+}
+
+extension RolloutProgress {
+    package var hasRunner: Bool { run != nil || clientRuns != nil }
+
+    /// Whether no run is awaited. That includes a site whose only runners are client nodes that are switched off.
+    fileprivate var hasRun: Bool { run.map { $0.state == .succeeded } ?? hasRunner }
 }

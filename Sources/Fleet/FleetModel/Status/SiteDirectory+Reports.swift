@@ -1,3 +1,5 @@
+import Gossip
+
 extension SiteRecord {
     package var identity: SiteIdentity { SiteIdentity(name: name, labels: labels) }
 }
@@ -6,6 +8,11 @@ extension SiteDirectory {
     package static let suspensionReason =
         "this node is suspended, because a site has returned its removal to the restored head office; "
         + "see edgenode fleet there"
+
+    func removedClientKeys(ofSite name: String) -> Set<NodeID> {
+        let keys = sites[name].flatMap { removedClientNodes[$0.id] } ?? []
+        return Set(keys.compactMap { try? NodeID(parsing: $0) })
+    }
 
     /// Returns why a key may not report under a site's name, or nil. An enrolled key may claim any name, because its
     /// reports count for the site of its record.

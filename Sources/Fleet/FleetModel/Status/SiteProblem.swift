@@ -4,7 +4,7 @@ import Problems
 /// A problem or an alarm of a site, as the head office lists it.
 package struct SiteProblem: Sendable, Equatable {
     package let problem: Problem
-    /// The node that has reported it, if the site has several.
+    /// The client node that has reported it, or the node if the site has several.
     package var node: String?
     package var isAlarm = false
 
@@ -24,4 +24,8 @@ package struct SiteProblem: Sendable, Equatable {
             return date.map { "alarm at \($0): " } ?? "alarm: "
         }
     }
+}
+
+extension SiteProblem {
+    package init(_ problem: Problem, node: String) { self.init(problem: problem, node: node) }
 }

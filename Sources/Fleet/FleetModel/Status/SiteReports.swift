@@ -20,6 +20,9 @@ struct SiteReports {
     private var sources: [String: Source] = [:]
     /// The nodes that are expected to report, but never have.
     private var silent: [FleetStatus.Node] = []
+    private var clientSources: [SiteClientNodes.Source] = []
+    /// Set if this node belongs to the site, and has client nodes. It sends no report to itself.
+    private var own: FleetStatus.Node?
 
     init(_ name: String, inventory: SiteDirectory, now: Int64) {
         (self.name, record, self.inventory, self.now) = (name, inventory.sites[name], inventory, now)
@@ -38,7 +41,7 @@ struct SiteReports {
 
     private func enrolledAddress(of key: String) -> String? { record?.nodes.first { $0.key == key }?.address }
 
-    mutating func add(_ row: FleetRow, key: String) {
+    mutating func add(_ row: FleetRow, key: String, clients: ReceivedClientList?) {
         let reports = row.reports.filter { record != nil || $0.report.site.name == name }
         guard let last = reports.last else { return }
         let report = last.report
@@ -52,7 +55,14 @@ struct SiteReports {
         node.cloned = row.isCloned ? true : report.origin == nil ? nil : false
         let observations = NodeObservations(
             node: node, report: report, site: name, record: record, latestSite: row.signed.report.site.name)
-        node.setObserved(observations.problems)
+        var observed = observations.problems
+        // The list belongs to the key's latest report, which may name another site.
+        if let clients, last.report.sequence == row.signed.report.sequence {
+            let source = clientSource(clients, from: last)
+            clientSources.append(source)
+            if source.isIncomplete { observed.append(Problem(.clientNodesUnknown, subject: node.name)) }
+        }
+        node.setObserved(observed)
         node.health = node.health?.worded(for: observations.joinedNode)
         let problems = (node.observedProblems ?? []) + (node.health?.activeProblems ?? [])
         if !problems.errors.isEmpty { node.state = .problem }
@@ -61,7 +71,41 @@ struct SiteReports {
             last: last, node: node, isAmbiguous: reports.dropLast().contains(where: \.isClone))
     }
 
+    private func clientSource(_ clients: ReceivedClientList, from last: ReceivedReport)
+        -> SiteClientNodes.Source
+    {
+        let skew = last.report.origin.map { $0.time - last.received / 1000 } ?? 0
+        var source = SiteClientNodes.Source(
+            last.signed.node, name: last.report.name, nodes: clients.list?.nodes ?? [],
+            time: now / 1000 + skew)
+        source.summary = clients.summary
+        source.isCurrent = clients.isCurrent
+        source.isOnline = !last.isOffline(now: now)
+        source.lastSeenSeconds = Int(max(0, now - last.seen) / 1000)
+        return source
+    }
+
+    mutating func add(own source: SiteClientNodes.Source) {
+        clientSources.append(source)
+        own = FleetStatus.Node(key: "\(source.member)", name: source.name, state: .ok, lastSeenSeconds: 0)
+    }
+
+    var clientNodes: SiteClientNodes {
+        let isOnline = own != nil || sources.values.contains { $0.node.state != .offline }
+        let removed = clientSources.isEmpty ? [] : inventory.removedClientKeys(ofSite: name)
+        return SiteClientNodes(clientSources, isSiteOnline: isOnline, removed: removed)
+    }
+
+    func machines(for rollouts: [Rollout]) -> MachineList {
+        let site = status(of: rollouts)
+        var list = MachineList(clientNodes, active: site.rollouts.compactMapValues(\.activeRevision))
+        let nodes = site.nodes.filter { $0.key != own?.key }
+        list.machines = nodes.map { MachineList.Machine($0, report: sources[$0.key]?.report) } + list.machines
+        return list
+    }
+
     func status(of rollouts: [Rollout]) -> FleetStatus.Site {
+        let clientNodes = self.clientNodes
         let sources = self.sources.values.sorted { $0.node.key < $1.node.key }
         let online = sources.filter { $0.node.state != .offline }
         // A node that is offline while others are not cannot hold up the site.
@@ -71,7 +115,8 @@ struct SiteReports {
         let superseded = sources.filter {
             record == nil && $0.node.state == .offline && onlineSince > $0.last.seen
         }
-        let nodes = sources.map(\.node) + silent
+        var nodes = sources.map(\.node) + silent
+        if nodes.isEmpty, let own { nodes = [own] }
         var site = FleetStatus.Site(
             name: name,
             labels: Set(record?.labels ?? (counted + superseded).flatMap(\.report.site.labels)).sorted(),
@@ -79,7 +124,11 @@ struct SiteReports {
             nodes: nodes.sorted { ($0.name, $0.key) < ($1.name, $1.key) }, rollouts: [:])
         site.enrolled = inventory.exists && inventory.failure == nil ? record != nil : nil
         site.timeZone = record?.timeZone ?? counted.compactMap(\.node.timeZone).first
+        site.clientNodes = clientNodes.isEmpty ? nil : FleetStatus.ClientNodes(clientNodes)
         for rollout in rollouts {
+            let identity = SiteIdentity(name: name, labels: site.labels)
+            let isTrial = !rollout.promoted && rollout.isCanary(identity)
+            let clientRunners = ClientRunners(of: clientNodes, for: rollout)
             var all = counted.filter { rollout.targets(record?.identity ?? $0.report.site) }.map {
                 progress(of: $0, with: rollout)
             }
@@ -88,7 +137,10 @@ struct SiteReports {
             if let absence, rollout.targets(record?.identity ?? SiteIdentity(name: name)) {
                 all.append(RolloutProgress(.pending, absence))
             }
-            if !rollout.promoted, rollout.isCanary(SiteIdentity(name: name, labels: site.labels)),
+            if isOwnAlone, !clientRunners.isEmpty, rollout.targets(identity) {
+                all.append(Self.progressOfSigner(with: rollout, isTrial: isTrial))
+            }
+            if isTrial, !isOwnAlone,
                 let obstacle = canaryObstacle(rollout, superseded: superseded.first?.node)
             {
                 all.append(RolloutProgress(.pending, obstacle))
@@ -97,8 +149,6 @@ struct SiteReports {
             let runners = targeted.map { (node: $0.node, progress: progress(of: $0, with: rollout)) }
                 .filter { $0.progress.run != nil }
             if !online.isEmpty {
-                let isTrial =
-                    !rollout.promoted && rollout.isCanary(SiteIdentity(name: name, labels: site.labels))
                 all += runners.compactMap {
                     Self.obstacle(fromRunner: $0.node, $0.progress, isTrial: isTrial)
                 }
@@ -114,7 +164,7 @@ struct SiteReports {
                 counts.isEmpty || counts.contains(nil) ? nil : counts.reduce(0) { $0 + ($1 ?? 0) }
             let run = worst?.combinedRun(of: runners.map(\.progress))
             worst?.run = run
-            site.rollouts[rollout.name] = worst
+            site.rollouts[rollout.name] = worst.map { clientRunners.applied(to: $0, isTrial: isTrial) }
         }
         // The site runs these rollouts, although the head office has no approved list of them.
         for name in inventory.returnedSerials.keys where !rollouts.contains(where: { $0.name == name }) {
@@ -124,12 +174,27 @@ struct SiteReports {
             progress.activeRevision = active
             site.rollouts[name] = progress
         }
+        let isKnown = silent.isEmpty && inventory.failure == nil && clientNodes.incompleteSources.isEmpty
         site.state =
-            if online.isEmpty { sources.isEmpty ? .unknown : .offline } else if site.errorCount > 0 {
-                .problem
-            } else { silent.isEmpty && inventory.failure == nil ? .ok : .unknown }
+            if online.isEmpty && !isOwnAlone {
+                sources.isEmpty ? .unknown : .offline
+            } else if site.errorCount > 0 { .problem } else { isKnown ? .ok : .unknown }
         if site.state == .unknown, suspendedNode != nil { site.state = .problem }
         return site
+    }
+
+    private var isOwnAlone: Bool { own != nil && sources.isEmpty && silent.isEmpty }
+
+    /// The node that signs a rollout installs nothing, and offers the revision to its client nodes at once.
+    private static func progressOfSigner(with rollout: Rollout, isTrial: Bool) -> RolloutProgress {
+        guard rollout.promoted || isTrial else {
+            var progress = RolloutProgress(.waiting, "for the canaries")
+            progress.activeRevision = rollout.releasedRevision?.revision
+            return progress
+        }
+        var progress = RolloutProgress(.complete)
+        progress.activeRevision = rollout.revision
+        return progress
     }
 
     private var suspendedNode: FleetStatus.Node? { silent.first { inventory.suspendedKeys.contains($0.key) } }
@@ -144,7 +209,7 @@ struct SiteReports {
             return "\(node.name) has never reported; start or upgrade it"
                 + (record == nil ? "" : ", or run edgenode site replace \(name) --node \(node.key)")
         }
-        return sources.isEmpty ? "no node has joined; run edgenode join at the site" : nil
+        return sources.isEmpty && own == nil ? "no node has joined; run edgenode join at the site" : nil
     }
 
     /// Other nodes can serve the content of one that is offline, but they cannot run its program.

@@ -1,4 +1,5 @@
 import FleetModel
+import Gossip
 import Upstream
 
 /// What `LinkPlan` reacts to: a change at the node, or the result of an action.
@@ -39,6 +40,8 @@ package struct ReportExchange: Sendable {
     let namesInUse: Set<String>?
     let settingsDigest: UInt64
     let start: ContinuousClock.Instant
+    /// The client nodes that the report has vouched for.
+    package var clientNodes: [NodeID: ClientNodeState] = [:]
 
     /// - Parameters:
     ///   - namesInUse: the current names, even if the report leaves them out.

@@ -1,4 +1,5 @@
 import FleetModel
+import Gossip
 import Upstream
 
 /// The node as `LinkPlan` sees it at one moment.
@@ -24,6 +25,8 @@ package struct LinkView: Sendable {
     package var lists: [String: UInt64] = [:]
     /// The names that `[keep]` needs.
     package var keptNames: Set<String>?
+    /// The client nodes that a report would vouch for now.
+    package var clientNodes: [NodeID: ClientNodeState] = [:]
     /// Whether other nodes report to this one.
     package var isRelay = false
     /// In seconds. It changes only when this machine's clock is set.

@@ -77,6 +77,7 @@ struct UplinkPlan: Sendable {
     /// Nil if the parent announces no changes of its names.
     private var namesVersion: NamesVersion?
     private var schedule = ReportSchedule()
+    private var clientNodes = ClientNodeSchedule()
     private var namesInUse = NamesInUseSchedule()
     private var polls = PollPlan()
     private var returns = ListReturns()
@@ -153,6 +154,7 @@ struct UplinkPlan: Sendable {
         if namesInUse.record(exchange, for: request, hadSession: hadSession, at: step.now) { requestReport() }
         accepted = (reply, step.now)
         schedule.record(exchange.report, hasOffers: !reply.offers.isEmpty, at: step.now)
+        clientNodes.record(exchange.clientNodes, interval: step.view.interval, at: step.now)
         if let session { polls.begin(session) }
         keeper = neighborPoll(in: step.view) == nil ? .poll : .neighbor
         if contact?.outage != nil { step.add(.resumeAfterOutage) }
@@ -323,6 +325,11 @@ struct UplinkPlan: Sendable {
         {
             return .due
         }
+        if clientNodes.isDue(
+            view.clientNodes, interval: view.interval, isConnected: isConnected, at: step.now)
+        {
+            return .due
+        }
         switch wait {
         case .installation: return .informed(hasPaused: true)
         case .interval, .neighbor: return pause(wait, step)
@@ -336,6 +343,11 @@ struct UplinkPlan: Sendable {
         let view = step.view
         if isReportRequested || lastReport?.baseline.differs(from: view) == true { return true }
         if schedule.hasResult(in: view.entries) { return true }
+        if let deadline = clientNodes.deadline(for: view.clientNodes, interval: view.interval, at: step.now),
+            step.hasReached(deadline)
+        {
+            return true
+        }
         guard let health = context.health?.value,
             let deadline = schedule.deadline(for: health, interval: view.interval, at: step.now)
         else { return false }

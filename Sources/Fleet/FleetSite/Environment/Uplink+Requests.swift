@@ -59,15 +59,34 @@ extension Uplink {
         return UpstreamURL(origin: location.origin, path: location.path, query: query)
     }
 
-    /// - Parameter neighbors: the processes that this node polls for, or nil if the report is another node's.
-    func send(_ signed: SignedReport, pollingFor neighbors: [UInt32]?, _ environment: FleetEnvironment)
-        async throws -> SyncReply
-    {
+    /// Sends a report, and the parts of its list of client nodes that the uplink lacks.
+    /// - Parameters:
+    ///   - clients: the list that the report names, and the one that the uplink has last accepted.
+    ///   - neighbors: the processes that this node polls for, or nil if the report is another node's.
+    func send(
+        _ signed: SignedReport, clients: (current: ClientNodeList?, accepted: ClientNodeList?),
+        pollingFor neighbors: [UInt32]?, _ environment: FleetEnvironment
+    ) async throws -> SyncReply {
         var query = "report=\(Base64URL.encode(signed.bytes))"
+        let room = SignedReport.byteLimit - signed.bytes.count
+        if let changes = clients.current?.changes(since: clients.accepted, room: room), !changes.isEmpty {
+            query += "&clients=\(Base64URL.encode(changes))"
+        }
         if let neighbors, case .parent = self {
             query += "&watch=1" + (neighbors.isEmpty ? "" : "&for=\(PollRequest.text(of: neighbors))")
         }
-        return try SyncReply(parsing: try await get(query, limit: 64 << 10, environment))
+        let reply = try SyncReply(parsing: try await get(query, limit: 64 << 10, environment))
+        // The sequence number keeps the tunnel from answering with the response to an earlier request.
+        let sender = "member=\(Base64URL.encode(signed.node.bytes))&sequence=\(signed.report.sequence)"
+        for message in clients.current?.messages(for: reply.missingClientPages) ?? [] {
+            do {
+                _ = try await get("\(sender)&clients=\(Base64URL.encode(message))", limit: 4096, environment)
+            } catch let refusal as Refusal where refusal.kind == .invalid {
+                // A load balancer has chosen a node of an earlier release. The next reply asks again.
+                break
+            }
+        }
+        return reply
     }
 
     /// Returns a signed list to a head office that has lost it. The tunnel to a member cannot carry a request body.

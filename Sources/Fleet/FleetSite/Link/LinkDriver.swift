@@ -103,6 +103,7 @@ struct LinkDriver {
         view.isRelay = reporter.isRelay
         guard !view.uplinks.isEmpty else { return view }
         view.entries = reporter.entries
+        view.clientNodes = reporter.voucher.nodes
         view.lists = reporter.library.lists.value.mapValues(\.rollout.serial)
         view.keptNames = current.node.keeper.namesInUse.value
         view.clockOffset = current.clock.offset
@@ -136,6 +137,7 @@ struct LinkDriver {
         case .close(let uplink):
             cancel(.uplink(uplink))
             cancel(.forwarder(uplink))
+            reporter.voucher.setAcceptedList(nil, at: uplink)
         case .uplink(let uplink, let operation):
             let client = UplinkClient(uplink: uplink, reporter: reporter, host: host)
             start(.uplink(uplink), in: &group) {

@@ -18,6 +18,7 @@ final class Reporter: Sendable {
     let agent: SiteAgent
     let runs: RunLedger
     let clientNodes: Watched<ClientNodeTable>
+    let voucher: ClientNodeVoucher
     let environment: Watched<FleetEnvironment>
     let logger: Logger
     private let table: Watched<FleetTable>
@@ -35,6 +36,7 @@ final class Reporter: Sendable {
         sequence = Mutex(UInt64(clamping: clock.milliseconds))
         neighborhood = Neighborhood(process: process, environment)
         diagnostics = SiteDiagnostics(environment, logger: logger)
+        voucher = ClientNodeVoucher(clientNodes, environment)
         self.library = library
         self.agent = agent
         self.runs = runs
@@ -60,15 +62,17 @@ final class Reporter: Sendable {
         return runs.adding(to: entries, lists: library.lists.value)
     }
 
-    func nextReport(health: NodeReport.Health, namesInUse: Set<String>?, lacksProfileHash: Bool)
-        -> SignedReport
-    {
+    func nextReport(
+        health: NodeReport.Health, namesInUse: Set<String>?, clientNodes: ClientListSummary?,
+        lacksProfileHash: Bool
+    ) -> SignedReport {
         let current = environment.value
         var report = NodeReport(name: current.name, site: current.site, interval: current.settings.interval)
         report.sections = ReportSections()
         report.settings = link.status.value.settings
         report.isIndirect = current.siteKeys != nil && (!current.usesSiteLogin || lacksProfileHash)
         report.health = health
+        report.clientNodes = clientNodes
         report.namesInUse = namesInUse.map { NamesInUse($0) }
         report.origin = origin(current)
         if current.siteKeys != nil { report.clientListener = current.node.clientListener }

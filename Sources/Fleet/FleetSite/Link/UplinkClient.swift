@@ -42,15 +42,23 @@ struct UplinkClient: Sendable {
     private func report(_ request: ReportRequest) async throws -> ReportExchange {
         let start = reporter.clock.now
         let names = reporter.agent.namesInUse
+        let health = await host.measureHealth()
+        let clientNodes = reporter.voucher.nodes
+        let list = clientNodes.isEmpty ? nil : ClientNodeList(clientNodes.values)
         let signed = reporter.nextReport(
-            health: await host.measureHealth(), namesInUse: request.includes(namesInUse: names) ? names : nil,
-            lacksProfileHash: request.lacksProfileHash)
+            health: health, namesInUse: request.includes(namesInUse: names) ? names : nil,
+            clientNodes: list?.summary, lacksProfileHash: request.lacksProfileHash)
         let sender = environment
-        let reply = try await uplink.send(signed, pollingFor: nameNeighbors(), sender)
+        let reply = try await uplink.send(
+            signed, clients: (list, reporter.voucher.acceptedList(at: uplink)), pollingFor: nameNeighbors(),
+            sender)
+        reporter.voucher.setAcceptedList(list, at: uplink)
         reporter.take(reply, from: uplink)
-        return ReportExchange(
+        var exchange = ReportExchange(
             signed.report, reply: reply, namesInUse: names, settingsDigest: sender.appliedSettings,
             start: start)
+        exchange.clientNodes = clientNodes
+        return exchange
     }
 
     // MARK: lists

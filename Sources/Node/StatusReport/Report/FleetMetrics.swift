@@ -35,6 +35,9 @@ public final class FleetMetricsFamily: Metric {
             "edgenode_site_problem",
             "The site's problems by their code. An unacknowledged alarm has the severity event.",
             fleet.sites.flatMap(Self.problemSeries))
+        gauge(
+            "edgenode_site_client_nodes", "The site's client nodes by their state; absent if it has none.",
+            fleet.sites.flatMap(Self.clientNodeSeries))
         bySite(
             "edgenode_site_enrolled",
             "1 if the site is in the site list, 0 if not; absent without a site list."
@@ -117,6 +120,15 @@ public final class FleetMetricsFamily: Metric {
         gauge(
             "edgenode_keep_stored_images", "Images in use that are completely stored.",
             [([], keep.map { Int64($0.stored) })])
+    }
+
+    private static func clientNodeSeries(of site: FleetStatus.Site) -> [(
+        labels: [(String, String)], value: Int64?
+    )] {
+        guard let nodes = site.clientNodes else { return [] }
+        return [("on", nodes.on), ("off", nodes.off), ("unknown", nodes.unknown)].map { state, count in
+            ([("site", site.name), ("state", state)], Int64(count))
+        }
     }
 
     private static func problemSeries(of site: FleetStatus.Site) -> [(

@@ -49,6 +49,7 @@ extension Metrics {
         {
           "sites": [{
             "name": "*", "labels": [], "state": "ok", "lastSeenSeconds": 0, "enrolled": true,
+            "clientNodes": {"on": 0, "off": 0, "unknown": 0, "withProblems": []},
             "rollouts": {
               "*": {"state": "complete", "bytes": 0, "wholeLayers": [{"reason": "*", "layers": 1, "lasting": true}]}
             },

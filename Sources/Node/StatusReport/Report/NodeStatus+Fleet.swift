@@ -51,6 +51,7 @@ extension RolloutProgress {
         if state == .fetching, let secondsLeft { text += ", \(time(secondsLeft)) left" }
         if let detail { text += (state == .waiting ? " " : ": ") + detail }
         if let run, state == .complete || state == .rolledBack { text += "; \(run.summary)" }
+        if let clientRuns { text += "; \(clientRuns.summary)" }
         return text + (wholeLayersText.map { "; \($0)" } ?? "")
     }
 }

@@ -1,10 +1,11 @@
 import FleetModel
 
-/// The page of one site: its problems, failed pulls, rollouts and nodes.
+/// The page of one site: its problems, failed pulls, rollouts, machines and nodes.
 struct SitePage {
     let site: FleetStatus.Site
     let rollouts: [FleetStatus.Summary]
     let order: Table.Order
+    var machines = MachineList()
 
     var page: Page {
         let seen = site.lastSeenSeconds.map { "last seen \(Markup.duration($0)) ago" } ?? "has never reported"
@@ -19,7 +20,8 @@ struct SitePage {
             <h1>\(Markup.escaped(site.name))</h1><p class="soft">\((labels + facts.map(Markup.escaped)).joined(separator: " · "))</p>
             \(banner)\(outputs)\(Self.failedPulls(site.failedPulls))
             \(Markup.section("Rollouts", Table.rollouts(atSite: site.rollouts, summaries: rollouts, in: .page).html(order)))\
-            \(Markup.section("Nodes", Table.nodes(site.nodes, in: .page).html(order)))
+            \(Markup.section("Nodes", Table.nodes(site.nodes, in: .page).html(order)))\
+            \(Markup.section("Machines", Table.machines(machines, in: .page).html(order)))
             """)
     }
 

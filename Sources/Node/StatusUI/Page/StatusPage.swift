@@ -17,6 +17,7 @@ struct StatusPage {
         var fleet = FleetStatus()
         var order = Table.Order()
         var cluster: ClusterMap?
+        var clientNodes = MachineList()
     }
 
     let report: NodeStatusReport
@@ -54,6 +55,7 @@ struct StatusPage {
             \(Markup.section("Copies", survival))\
             \(Markup.section("Cluster", extras.cluster.map { ClusterDrawing(map: $0).html } ?? ""))\
             \(Markup.section("Nodes", peers))\
+            \(Markup.section("Client nodes", clientNodes))\
             <div class="cards">\(traffic)\(store)</div>
             \(Markup.section("Hosted content", hosted))\
             \(Markup.section("Active downloads", Table.downloads(node.inFlight, in: .page).html))\

@@ -46,7 +46,8 @@ struct StatusPageResponder: Responder {
             }
             return SitePage(
                 site: site, rollouts: view.rollouts,
-                order: Table.Order(fields, query: Table.query("site", name))
+                order: Table.Order(fields, query: Table.query("site", name)),
+                machines: viewer.view(of: sources.machines(name) ?? MachineList())
             ).page
         }
         if !fields.values("fleet").isEmpty {
@@ -87,7 +88,7 @@ struct StatusPageResponder: Responder {
             fleet: viewer.view(of: fleet()), order: Table.Order(fields),
             cluster: sources.zone.flatMap {
                 ClusterMap(report, zone: $0, showsZone: viewer.isLoggedIn, responseTime: sources.responseTime)
-            })
+            }, clientNodes: viewer.view(of: await sources.clientNodes()))
         return StatusPage(report, extras).page
     }
 

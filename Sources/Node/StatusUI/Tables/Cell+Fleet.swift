@@ -96,7 +96,9 @@ extension Table.Cell {
 
     init(detailOf progress: RolloutProgress, in form: Table.Form) {
         let detail = progress.detail ?? progress.secondsLeft.map { "\(form.duration($0)) left" }
-        self.init([detail, progress.wholeLayersText].compactMap(\.self).joined(separator: "; "))
+        self.init(
+            [detail, progress.clientRuns?.summary, progress.wholeLayersText].compactMap(\.self).joined(
+                separator: "; "))
     }
 
     init(usage: WANUsage?, in form: Table.Form) {

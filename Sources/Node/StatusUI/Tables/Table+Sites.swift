@@ -26,6 +26,10 @@ extension Table {
             SiteColumn("alarms") { $0.lastSeenSeconds == nil ? Cell("unknown") : Cell(count: $0.alarms) },
             SiteColumn("labels", only: .page) { Cell($0.labels.joined(separator: " ")) },
         ]
+        let sites = Array(sites)
+        if sites.contains(where: { $0.clientNodes != nil }) {
+            columns.append(SiteColumn("client nodes", only: .page) { Cell($0.clientNodes?.label ?? "-") })
+        }
         columns += progress(only: .text)
         return Table(sites, id: "sites", in: form, columns)
     }
