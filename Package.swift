@@ -287,7 +287,7 @@ let fleet: [Target] = [
         "FleetSiteJoin",
         [
             "Support", "Bandwidth", "Certificates", "Upstream", "Gossip", "Access", "AutoTLS", "FleetModel",
-            "FleetPlan", "HTTPFront", "NodeConfig",
+            "FleetPlan", "HTTPFront", "NodeConfig", "OCI",
             "NodeEnvironment", "NodeCluster", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
             "Problems",
         ], compact),

@@ -28,6 +28,7 @@ struct ClusterCommandContext {
 
     init(_ options: ConfigurationOptions) throws {
         configuration = try options.load().configuration
+        try configuration.checkIsNoClientNode()
         try configuration.checkEnrollment()
         let data = DataDirectory(configuration.node.dataDirectory)
         if case .site = configuration.mode.cluster {

@@ -31,7 +31,7 @@ enum CommandIndex {
                 (RolloutCommand.self, "Send a release to sites, and wait until it has arrived"),
                 (FleetCommand.self, "Show the state of every site"),
             ],
-            others: [PeersCommand.self, PackageCommand.self]),
+            others: [LeaveCommand.self, PeersCommand.self, PackageCommand.self]),
         Group(
             title: "Content",
             common: [

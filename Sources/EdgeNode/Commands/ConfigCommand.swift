@@ -123,7 +123,7 @@ struct ConfigCommand: ParsableCommand {
                 "# configuration: \(file ?? "no file")\n# data directory: \(parsed.configuration.node.dataDirectory)"
             )
             Terminal.show(parsed.text())
-            if let saved = parsed.configuration.enrollment?.proxy {
+            if let saved = parsed.configuration.savedProxy {
                 saved.lines(under: parsed.configuration.upstream).forEach(Terminal.show)
             }
         }

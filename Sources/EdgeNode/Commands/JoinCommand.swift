@@ -9,6 +9,11 @@ struct JoinCommand: AsyncParsableCommand {
         commandName: "join",
         abstract: "Join a site or a cluster with a token.",
         discussion: """
+            With a client token, the machine becomes a client node: the command starts the service, makes docker, \
+            containerd, podman and go use it, and checks them. If a client cannot be configured, it prints the reason \
+            and exits with status 73. --dry-run lists every change. `edgenode site token SITE --client` or \
+            `edgenode cluster invite --client` prints the token, and `edgenode leave` undoes the command.
+
             With a token from `edgenode site add`, the node enrolls at the head office and gets its settings from \
             there. The command starts the service and prints the command for the site's clients. A node that is \
             already in the token's site keeps its key and is not restarted.
@@ -25,6 +30,7 @@ struct JoinCommand: AsyncParsableCommand {
             The token may be quoted or wrapped over lines.
 
             EXAMPLES
+              echo edgenode-client-... | sudo edgenode join -
               echo edgenode-site-... | sudo edgenode join -
               sudo edgenode join - --proxy http://proxy.corp.example:3128 --json < token
               echo edgenode-join-v1:... | sudo edgenode join - --start --seed 10.0.0.2
@@ -41,8 +47,9 @@ struct JoinCommand: AsyncParsableCommand {
     var newKey = false
     @Option(
         help: ArgumentHelp(
-            "The HTTP proxy for the head office, which the node saves. The default is https_proxy, or else the "
-                + "saved proxy. An empty value removes it.", valueName: "url"))
+            "The HTTP proxy for the head office, or for the upstreams of a client node. The node saves it. The "
+                + "default is https_proxy, or else the saved proxy. An empty value removes it.",
+            valueName: "url"))
     var proxy: String?
     @Flag(
         help:
@@ -56,6 +63,8 @@ struct JoinCommand: AsyncParsableCommand {
     @OptionGroup var sharing: PrivateSharing
     @Flag(help: "Succeed if the node is already in the token's cluster. A site token and --start imply this.")
     var ifMissing = false
+    @OptionGroup(title: "With a client token") var setup: ClientSetupOptions
+    @Flag(help: "With a client token, leave this machine's clients as they are.") var noConfigure = false
     @Flag(help: "Print one JSON object.") var json = false
     @OptionGroup var options: ConfigurationOptions
 
@@ -63,9 +72,29 @@ struct JoinCommand: AsyncParsableCommand {
         let text = try TokenInput.text(of: token)
         let isForSite = PastedToken.contains(SiteToken.prefix, in: text)
         let isForHeadOffice = PastedToken.contains(NodeToken.prefix, in: text)
-        if !start || isForSite || isForHeadOffice, !seed.isEmpty || sharing.sharePrivate != nil {
+        let isForClient = PastedToken.contains(ClientToken.prefix, in: text)
+        if !start || isForSite || isForHeadOffice || isForClient, !seed.isEmpty || sharing.sharePrivate != nil
+        {
             throw CommandFailure(
                 .usage, "--seed and --share-private need --start and a token from `edgenode cluster`")
+        }
+        if isForClient {
+            // Pasted text can have several tokens, and the wrong one would make a till a member.
+            guard !isForSite, !isForHeadOffice else {
+                throw CommandFailure(
+                    .usage, "the text has both a client token and a member's token; pass only one")
+            }
+            guard site == nil else {
+                throw CommandFailure(.usage, "--site needs a token from `edgenode site add`")
+            }
+            guard !noConfigure || !setup.restartDocker && setup.root == nil else {
+                throw CommandFailure(.usage, "--restart-docker and --root have no effect with --no-configure")
+            }
+            return try await ClientJoin(command: self).run(try ClientToken(parsing: text))
+        }
+        guard !setup.dryRun, !setup.restartDocker, setup.root == nil, !noConfigure else {
+            throw CommandFailure(
+                .usage, "--dry-run, --restart-docker, --root and --no-configure need a client token")
         }
         if isForSite {
             return try await SiteJoin(command: self).run(try SiteToken(parsing: text))

@@ -99,7 +99,12 @@ struct RunCommand: AsyncParsableCommand {
                 let next = (try? reading()) ?? running?.configuration ?? configuration
                 start = launch(next, replacing: running.take(), change: change)
             case .restart(.enrolled(let next)):
-                logger.notice("restarting as a node of the site \(next.fleet.site)")
+                if next.mode.site == .absent {
+                    logger.notice("restarting, because this machine has left its site")
+                } else {
+                    let kind = next.mode.isClientNode ? "client node" : "node"
+                    logger.notice("restarting as a \(kind) of the site \(next.fleet.site)")
+                }
                 start = launch(next, replacing: running.take())
             case .restart(.settingsChanged):
                 let next = running?.configuration ?? configuration

@@ -68,6 +68,7 @@ struct SetupCommand: AsyncParsableCommand {
     func run() async throws {
         if let addNode { return try await add(node: addNode) }
         let (before, file) = try options.load()
+        try before.checkIsNoClientNode()
         try before.checkEnrollment()
         let setup = try SetupFile(beside: file)
         let isNew = !setup.exists

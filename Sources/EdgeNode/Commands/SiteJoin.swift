@@ -30,6 +30,7 @@ struct SiteJoin {
 
     func run(_ token: SiteToken) async throws {
         let (loaded, file) = try command.options.load()
+        try loaded.checkIsNoClientNode()
         var before = loaded
         let data = DataDirectory(before.node.dataDirectory)
         try data.enter()

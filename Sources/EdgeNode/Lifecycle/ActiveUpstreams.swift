@@ -1,3 +1,4 @@
+import FleetSiteJoin
 import GoGit
 import NodeCluster
 import OCIClient
@@ -14,6 +15,7 @@ struct ActiveUpstreams: Sendable {
     let registries: RegistryClient
     let ofRegistries: [Upstream]
     let parents: [Upstream]
+    let siteNodes: SiteNodes?
     let git: GitModules?
     /// Returns the pushes that are queued for upstream registries.
     let pushes: @Sendable () -> [String: NodeStatus.Registry.Pushes]
@@ -28,6 +30,9 @@ struct ActiveUpstreams: Sendable {
         var listed: Set<String> = []
         let upstreams = (ofModules + contacted + parents).filter { listed.insert($0.name).inserted }
         let states = upstreams.map { upstream in
+            if upstream.base.origin == .site, let siteNodes {
+                return Self.state(of: siteNodes.selection.value)
+            }
             let known = health.first { $0.upstream == upstream.name }
             var state = NodeStatus.Upstream(
                 name: upstream.name, url: "\(upstream.base)",
@@ -44,6 +49,21 @@ struct ActiveUpstreams: Sendable {
         }
         let gitServers = (git?.servers ?? [:]).sorted { $0.key < $1.key }
         return states + gitServers.map { NodeStatus.Upstream(gitServer: $0.key, failure: $0.value) }
+    }
+
+    /// Returns the state of a client node's parent, whose URL is that of the node in use, or else the last known one.
+    private static func state(of selection: SiteNodeSelection) -> NodeStatus.Upstream {
+        let site = selection.enrollment?.profile.site ?? "unknown site"
+        var state = NodeStatus.Upstream(
+            name: site, url: selection.addresses.first.map { "https://\($0)/" } ?? site, isHealthy: false,
+            isParent: true)
+        switch selection.status {
+        case .connected: state.isHealthy = true
+        case .unknown: state.detail = "looking for a node of \(site)"
+        case .unreachable: state.detail = "no node of \(site) answers"
+        case .removed: state.detail = "this machine was removed from \(site)"
+        }
+        return state
     }
 
     /// Returns nil if a parent in the cluster is reachable.

@@ -170,7 +170,7 @@ package final class Node: Sendable {
         }
         var next = settings.starting(configuration, rollouts: rollouts)
         _ = next.limits.fitOpenFiles()
-        if next.mode.isEnrolled { output.configure(next.log) }
+        if next.mode.site != .absent { output.configure(next.log) }
         return next
     }
 
@@ -180,6 +180,8 @@ package final class Node: Sendable {
         _ configuration: NodeConfiguration, folder: DataDirectory, key: NodeKey, bandwidth: BandwidthLimiter,
         output: LogOutput
     ) async throws -> (ClusterRuntime?, ClusterStartupError?) {
+        // A restored `cluster/` must not make a client node a member.
+        if configuration.mode.isClientNode { return (nil, nil) }
         do {
             return (
                 try await ClusterRuntime.bind(
@@ -278,6 +280,14 @@ package final class Node: Sendable {
                 group.addTask {
                     await repair.run(
                         configuration: { parts.configuration }, reload: { _ = try await reloader.reload() })
+                }
+                if let siteNodes = parts.persistent.siteNodes {
+                    group.addTask {
+                        await SiteNodeWatcher(siteNodes, logger: logger).run(
+                            configuration: { parts.configuration },
+                            reload: { _ = try await reloader.reload() },
+                            onChange: { parts.persistent.linkChannel.send(.reportRequested) })
+                    }
                 }
                 group.addTask { await warming.run() }
                 group.addTask {

@@ -152,7 +152,7 @@ final class NodeComponents: Sendable {
                 mirror: DatabaseMirror(store, logger: output.logger("vulndb")),
                 firstSeen: FirstSeenLog(path: folder.firstSeen, logger: output.logger("policy")),
                 audit: audit, logger: output.logger("policy")), bucket: bucket, bucketCache: bucketCache,
-            sites: sites, settings: settings,
+            sites: sites, settings: settings, siteNodes: SiteNodes(configuration, link: bandwidth.link),
             clientAuthority: ClientNodeAuthority(
                 key: key.id, cluster: cluster, logger: output.logger("clients")))
         do {
@@ -246,6 +246,12 @@ final class NodeComponents: Sendable {
             deltas: { [deltas = persistent.deltas] in await deltas.answer($0, from: $1, content: $2) },
             logger: logger
         )
+        cluster.gossip.answerQueries { [authority = persistent.clientAuthority] datagram in
+            guard let query = DiscoveryQuery(datagram, tags: authority.tags.map(\.bytes)),
+                let listener = authority.ownAddress.flatMap({ try? ListenAddress(parsing: $0) })
+            else { return nil }
+            return query.answer(port: UInt16(clamping: listener.port))
+        }
         await shareLogins(in: cluster, logger: logger)
         let parts = ZoneComponents(configuration, cluster: cluster, over: persistent, pins: fleet.pins) {
             [weak self] in
@@ -348,6 +354,7 @@ final class NodeComponents: Sendable {
         serve(by: next)
         zone.withLock { $0 }?.configure(configuration)
         persistent.bandwidth.setSchedule(configuration.bandwidth.rates)
+        persistent.siteNodes?.configure(configuration)
         persistent.deltas.configure(configuration.deltaSettings)
         persistent.coordinator.meter.configure(isMetered: configuration.bandwidth.isMetered)
         previous.retire(last.clients)

@@ -49,7 +49,8 @@ struct NodeLink: LinkHost {
     var isNotifiedOfRemoval: Bool { persistent.removals.isNotified }
 
     func perform(_ operation: ProfileOperation) async throws -> ProfileResult {
-        let download = ProfileDownload(link: persistent.bandwidth.link, removals: persistent.removals)
+        let download = ProfileDownload(
+            link: persistent.bandwidth.link, removals: persistent.removals, siteNodes: persistent.siteNodes)
         switch operation {
         case .download:
             return try await download.run(for: parts.configuration, isOffered: true)

@@ -1,4 +1,5 @@
 import ChunkStore
+import FleetSiteJoin
 import HTTPFront
 import Hosting
 import Logging
@@ -39,11 +40,19 @@ struct RegistryComponents: Sendable {
             }
         }
         let logger = persistent.output.logger("registry")
+        let direct = persistent.siteNodes.map { [directory] nodes in
+            DirectRegistries(
+                configuration.directRegistries(secrets.registries), shortNames: directory.shortNames
+            ) {
+                nodes.isDown
+            }
+        }
         do throws(UpstreamClientError) {
             client = try RegistryClient(
                 directory.upstreams.filter { $0.hosted == nil }, parents: configuration.parentsForOthers,
                 credentials: NodeSecrets.renewable(secrets.registries, configuration, logger: logger),
-                directory: directory, containerdLogins: persistent.containerdLogins, pool: pool,
+                directory: directory, containerdLogins: persistent.containerdLogins, direct: direct,
+                pool: pool,
                 metrics: metrics.registries,
                 upstreamMetrics: metrics.upstreams, logger: logger)
         } catch {

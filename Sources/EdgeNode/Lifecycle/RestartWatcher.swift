@@ -7,7 +7,7 @@ import Support
 /// Waits for the changes that need a restart of the node within its process.
 struct RestartWatcher: Sendable {
     enum Reason: Sendable {
-        /// The node has joined a site, and has this configuration.
+        /// The node has joined or left a site, and has this configuration.
         case enrolled(NodeConfiguration)
         /// Without a change, the membership is already saved.
         case clusterChanged(KubernetesMembership.Change?)

@@ -69,6 +69,8 @@ struct PersistentComponents: Sendable {
     let bucketCache: BucketCache?
     let sites: InventoryStore
     let settings: SettingsStore
+    /// Nil unless this is a client node.
+    let siteNodes: SiteNodes?
     let clientAuthority: ClientNodeAuthority
 
     var store: ChunkStore { coordinator.store }
@@ -165,8 +167,9 @@ struct ServingComponents: Sendable {
         enrollment = EnrollmentService(configuration, over: persistent)
         nodeTokens = NodeTokenService(configuration, cluster: persistent.cluster)
         await nodeTokens.hashStoredSecrets(logger: output.logger("fleet"))
+        let siteTransport = persistent.siteNodes.map { SiteNodeTransport(clients.transport, nodes: $0) }
         transport = TunnelTransport(
-            clients.transport, network: persistent.cluster?.network,
+            siteTransport ?? clients.transport, network: persistent.cluster?.network,
             timeout: configuration.upstream.firstByteTimeout, bandwidth: persistent.bandwidth
         ) { [parents = configuration.parents, link = persistent.linkChannel] origin in
             if parents.contains(where: { $0.base.origin == origin }) { link.send(.verificationFailed) }
@@ -213,7 +216,7 @@ struct ServingComponents: Sendable {
         upstreams = ActiveUpstreams(
             pool: pool, ofModules: configuration.moduleUpstreams.upstreams + databases.flatMap(\.locations),
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
-            parents: configuration.parents, git: clients.git,
+            parents: configuration.parents, siteNodes: persistent.siteNodes, git: clients.git,
             pushes: { [responder = registry.responder] in responder.pushes },
             checks: { [policy = persistent.contentPolicy, bucket = persistent.hosting.content.bucket] in
                 accessControls.checks + policy.checks(configuration) + (bucket?.checks ?? [])

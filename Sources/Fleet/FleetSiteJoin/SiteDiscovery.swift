@@ -17,7 +17,7 @@ enum SiteDiscovery {
             !known.isEmpty && known.allSatisfy { SiteNodeConnection.origin(of: $0)?.isLoopback == true }
         guard !isLocal else { return [] }
         let ports = Set([standardPort, port.flatMap { UInt16(exactly: $0) } ?? standardPort])
-        let found = await MemberQuery.findMembers(tag: tag.bytes, ports: ports.sorted(), within: timeout) {
+        let found = await DiscoveryQuery.findMembers(tag: tag.bytes, ports: ports.sorted(), within: timeout) {
             !NetworkInterfaces.isForGuests($0)
         }
         return found.map(\.description)

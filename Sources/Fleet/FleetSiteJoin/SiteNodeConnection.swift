@@ -3,6 +3,7 @@ import FleetModel
 import Logging
 import NIOPosix
 import NodeConfig
+import OCI
 import Support
 import Synchronization
 import Upstream
@@ -96,7 +97,8 @@ final class SiteNodeConnection: Sendable {
     }
 
     func profile() async throws(UpstreamFailure) -> ClientProfile {
-        try await profile(.get, at: ClientProfile.path)
+        // The site fetches releases for the platforms of its clients.
+        try await profile(.get, at: ClientProfile.path, query: "platform=\(Platform.ofThisMachine)")
     }
 
     func join(_ body: [UInt8]) async throws(UpstreamFailure) -> ClientProfile {
@@ -104,11 +106,12 @@ final class SiteNodeConnection: Sendable {
         return try await profile(.change(post), at: ClientJoinRequest.path)
     }
 
-    private func profile(_ method: UpstreamRequest.Method, at path: String) async throws(UpstreamFailure)
+    private func profile(_ method: UpstreamRequest.Method, at path: String, query: String? = nil)
+        async throws(UpstreamFailure)
         -> ClientProfile
     {
         var request = UpstreamRequest(
-            UpstreamOrigin.site.url.appending(path), limit: Self.profileLimit, method: method)
+            UpstreamURL(origin: .site, path: path, query: query), limit: Self.profileLimit, method: method)
         request.timeout = Self.profileTimeout
         let bytes = try await get(request).body.whole()
         guard let profile = try? JSONCoding.decode(ClientProfile.self, from: bytes) else {

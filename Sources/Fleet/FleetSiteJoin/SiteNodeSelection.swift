@@ -31,7 +31,7 @@ package struct SiteNodeSelection: Sendable {
 
     /// The addresses in the order in which a search asks them: the one in use, and then the members by their keys. The
     /// first member holds the site's connection to the head office.
-    var addresses: [String] {
+    package var addresses: [String] {
         let known = enrollment?.addresses ?? []
         guard case .connected(let address) = status else { return known }
         return [address] + known.filter { $0 != address }

@@ -7,7 +7,7 @@ import struct FoundationEssentials.Date
 
 /// Runs a `GossipCore` on one event loop, with a UDP socket and an injected TCP transport.
 public final class GossipService: Sendable {
-    /// Returns the answer to a datagram with the size of a `MemberQuery`, or nil if there is none.
+    /// Returns the answer to a datagram with the size of a `DiscoveryQuery`, or nil if there is none.
     package typealias QueryHandler = @Sendable ([UInt8]) -> [UInt8]?
 
     private static let queriesPerSecond = 100
@@ -378,7 +378,7 @@ public final class GossipService: Sendable {
     private func receive(_ bytes: [UInt8], from source: Endpoint) {
         let running = state.value
         guard running.isRunning else { return }
-        if bytes.count == MemberQuery.byteCount, let answer = running.queryHandler?(bytes) {
+        if bytes.count == DiscoveryQuery.byteCount, let answer = running.queryHandler?(bytes) {
             if running.queryBudget.consume(rate: Self.queriesPerSecond, now: Self.now) {
                 send(answer, to: source)
             }

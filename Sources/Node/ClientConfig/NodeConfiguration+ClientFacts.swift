@@ -28,6 +28,8 @@ extension ClientSetupInfo {
 extension NodeConfiguration {
     /// The complete, unfiltered setup information.
     package var clientFacts: ClientSetupInfo {
+        // A client node serves what its site gives it.
+        if let clientProfile { return clientProfile.setup }
         var facts = clientFacts { _ in true }
         (facts.authority, facts.site) = (builtInAuthority, clientSite)
         facts.registryAuthority = RegistryAuthority(tlsDirectory)?.pem

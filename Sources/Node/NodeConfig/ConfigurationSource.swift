@@ -155,6 +155,13 @@ extension NodeConfiguration {
         return next
     }
 
+    /// Returns the configuration that the node would have as a client node.
+    package func joining(_ enrollment: ClientEnrollment) throws(ConfigurationError) -> NodeConfiguration {
+        guard var next = source else { return self }
+        next.site = .client(enrollment)
+        return try next.parse().configuration
+    }
+
     /// Returns the configuration without a distributed proxy or its exceptions, or nil if it has neither.
     package func withoutDistributedProxy() -> NodeConfiguration? {
         var layers = distributed.layers

@@ -49,7 +49,7 @@ package struct ClientProfile: Codable, Sendable, Equatable {
     package var setup: ClientSetupInfo
     /// The modules that each checksum database of `setup` covers, by its name. One without an entry covers all.
     package var sumDatabasePatterns: [String: [String]]?
-    /// The UDP port on which the sender answers a `MemberQuery`.
+    /// The UDP port on which the sender answers a `DiscoveryQuery`.
     package var discoveryPort: Int?
 
     package init(

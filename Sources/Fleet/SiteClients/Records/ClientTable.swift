@@ -83,6 +83,19 @@ struct ClientTable: Sendable {
         }
     }
 
+    /// Records the platform of a client node, which has no settings to report.
+    mutating func declare(_ platform: String, of client: String, logins: Set<String>, at now: Int64) {
+        let address = addresses.key(of: client)
+        guard isClient(address, logins: logins) else { return }
+        var record = stored.clients.removeValue(forKey: address) ?? ClientRecord(lastSeen: now)
+        record.lastSeen = now
+        record.isConfirmed = true
+        record.add(logins: logins)
+        record.platforms.declare(platform, at: now)
+        claim(platform, isPulled: false, by: address, logins: logins, at: now)
+        insert(record, at: address)
+    }
+
     // MARK: settings
 
     /// - Parameter hosts: the names or addresses at which the client will look for nodes.

@@ -57,6 +57,9 @@ package struct PullObserver: Responder {
         -> [Router.Route]
     {
         routes.map { route in
+            if route.path == ClientProfile.path {
+                return route.wrapped { PlatformObserver(inner: $0, monitor: monitor) }
+            }
             guard route.path == "/v2/" || route.path == "/" else { return route }
             return route.wrapped { PullObserver(inner: $0, monitor: monitor, ignoredRepository: repository) }
         }

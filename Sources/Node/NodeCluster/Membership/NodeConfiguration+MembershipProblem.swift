@@ -10,7 +10,7 @@ extension NodeConfiguration {
     /// Why the keys of `[cluster]` do not put this node into the intended cluster. Sites and pods report their own
     /// failures. Blocks.
     package var membershipProblem: Problem? {
-        guard case .invitation(let file) = mode.cluster, !mode.isEnrolled else { return nil }
+        guard case .invitation(let file) = mode.cluster, mode.site == .absent else { return nil }
         let files = ClusterDirectory(DataDirectory(node.dataDirectory))
         // Another user cannot tell whether the node is a member.
         if Glibc.access(files.membership, F_OK) != 0, errno == EACCES { return nil }

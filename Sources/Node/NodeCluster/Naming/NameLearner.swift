@@ -109,7 +109,10 @@ package final class NameLearner: NameChecker {
     package func follow(_ configuration: NodeConfiguration, over transport: any UpstreamTransport) {
         let client = ParentNameClient(transport)
         let headOffice = configuration.mode.parents.compactMap { parent -> Upstream? in
-            if case .enrollment(let upstream, _) = parent { upstream } else { nil }
+            switch parent {
+            case .enrollment(let upstream, _), .site(let upstream): upstream
+            case .url, .cluster: nil
+            }
         }
         state.withLock { state in
             let previous = state.parents

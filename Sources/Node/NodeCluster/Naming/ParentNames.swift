@@ -71,7 +71,8 @@ final class ParentNames: Sendable {
         state.withLock { state in
             state.failure
                 ?? (state.table == nil
-                    ? "\(parent.name) has not responded" : "\(parent.name) has not reached its own parent")
+                    ? "\(Upstream.displayName(parent.name)) has not responded"
+                    : "\(Upstream.displayName(parent.name)) has not reached its own parent")
         }
     }
 

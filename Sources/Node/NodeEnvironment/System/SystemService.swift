@@ -32,6 +32,16 @@ package enum SystemService {
         return true
     }
 
+    /// Stops the service and disables it. Blocks until the node has stopped.
+    /// - Returns: false, with nothing changed, unless systemd `manages` the node.
+    package static func stop(for file: String?) throws(CommandFailure) -> Bool {
+        guard manages(file) else { return false }
+        for verb in ["stop", "disable"] where !systemctl(verb) {
+            throw CommandFailure(.unavailable, "`systemctl \(verb) edgenode` failed; run it with sudo")
+        }
+        return true
+    }
+
     private static func systemctl(_ verb: String) -> Bool {
         let arguments = ["systemctl", "--no-ask-password", verb, unit].map { $0.withCString { strdup($0) } }
         var actions = posix_spawn_file_actions_t()

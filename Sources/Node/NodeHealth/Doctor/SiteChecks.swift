@@ -4,6 +4,7 @@ import FleetSiteJoin
 import NodeConfig
 import NodeEnvironment
 import Problems
+import Support
 import Upstream
 
 /// Checks the enrollment of a node that has joined a site, or that is configured to.
@@ -59,8 +60,27 @@ package struct SiteChecks {
         return [.bad("site", "this node has not joined with the token in \(file) yet", "see edgenode status")]
     }
 
-    /// Checks that the head office accepts the node's login.
+    private static func login(at nodes: SiteNodes, of site: String) async -> Finding {
+        let current = try? await nodes.currentEnrollment()
+        switch nodes.status {
+        case .connected(let address):
+            let count = pluralize(current?.profile.members.count ?? 1, "node")
+            return .good(
+                "site", "\(address) accepts this machine as a client node of \(site), which has \(count)")
+        case .removed:
+            return Finding("site", Problem(.clientNodeRemoved, subject: site))
+        case .unreachable(let reason):
+            return Finding("site", Problem(.clientSiteUnreachable, subject: site, ["reason": reason]))
+        case .unknown:
+            return .warning("site", "the check of the site's nodes was canceled")
+        }
+    }
+
+    /// Checks that the head office, or the site of a client node, accepts the node's login.
     package func login() async -> [Finding] {
+        if let site = configuration.clientProfile?.site, let nodes = SiteNodes(configuration) {
+            return [await Self.login(at: nodes, of: site)]
+        }
         guard let enrollment = configuration.enrollment else { return [] }
         let site = enrollment.profile.site.name
         do {

@@ -1,6 +1,6 @@
 /// The broadcast with which a client node asks for its site's nodes on the LAN (Sources/Gossip/wire-formats.md). An
 /// answer is only a hint; the TLS handshake that follows proves membership.
-package struct MemberQuery: Sendable, Equatable {
+package struct DiscoveryQuery: Sendable, Equatable {
     /// Smaller than a beacon, and larger than the answer.
     package static let byteCount = 32
     package static let nonceByteCount = 16
@@ -21,18 +21,18 @@ package struct MemberQuery: Sendable, Equatable {
     package init?(_ datagram: [UInt8], tags: [[UInt8]]) {
         guard datagram.count == Self.byteCount else { return nil }
         let nonce = Array(datagram.prefix(Self.nonceByteCount))
-        guard let tag = tags.first(where: { MemberQuery(tag: $0, nonce: nonce).bytes == datagram }) else {
+        guard let tag = tags.first(where: { DiscoveryQuery(tag: $0, nonce: nonce).bytes == datagram }) else {
             return nil
         }
         self.init(tag: tag, nonce: nonce)
     }
 
-    package var bytes: [UInt8] { nonce + hash("edgenode member query v1", []) }
+    package var bytes: [UInt8] { nonce + hash("edgenode discovery query v1", []) }
 
     /// - Parameter port: the TCP port on which the member serves clients.
     package func answer(port: UInt16) -> [UInt8] {
         let portBytes = [UInt8(port >> 8), UInt8(port & 0xff)]
-        return portBytes + hash("edgenode member answer v1", portBytes)
+        return portBytes + hash("edgenode discovery answer v1", portBytes)
     }
 
     /// Returns nil unless the datagram answers this query.

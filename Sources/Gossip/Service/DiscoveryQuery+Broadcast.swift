@@ -1,7 +1,7 @@
 import NIOPosix
 import Support
 
-extension MemberQuery {
+extension DiscoveryQuery {
     private static let answerLimit = 16
     /// How long the other members may take after the first one has answered.
     private static let grace = Duration.milliseconds(30)
@@ -14,7 +14,7 @@ extension MemberQuery {
         usesInterface: @escaping @Sendable (String) -> Bool
     ) async -> [Endpoint] {
         guard let everywhere = Endpoint(host: "::", port: 1) else { return [] }
-        let query = MemberQuery(tag: tag, nonce: Blake2b.random(nonceByteCount))
+        let query = DiscoveryQuery(tag: tag, nonce: Blake2b.random(nonceByteCount))
         let found = Watched<[Endpoint]>([])
         let inbox = Inbox()
         inbox.receiver.withLock {
