@@ -121,7 +121,7 @@ let cache: [Target] = [
         "OCIClient",
         [
             "Support", "ObjectStorage", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "Access",
-            "Routing", "Logging", "FeatureSettings",
+            "Routing", "Logging", "FeatureSettings", "NIOCore",
         ]),
     library(
         "RegistryCore",

@@ -17,6 +17,16 @@ struct ConnectParserTests {
     }
 
     @Test(arguments: [
+        ("proxy-AUTHORIZATION: Bearer Ab1", "Ab1"), ("Proxy-Authorization: Basic Ab1", nil),
+        ("X: Proxy-Authorization: Bearer Ab1", nil),
+    ])
+    func readsABearerToken(line: String, token: String?) {
+        var parser = ConnectParser()
+        _ = parser.append("CONNECT a:1 HTTP/1.1\r\n\(line)\r\nHost: a:1\r\n\r\n".utf8)
+        #expect(parser.bearerToken == token)
+    }
+
+    @Test(arguments: [
         "CONNECT quay.io HTTP/1.1\r\n\r\n", "CONNECT a:1 HTTP/2.0\r\n\r\n", "CONNECT  a:1 HTTP/1.1\r\n\r\n",
         "CONNECT a:1/b HTTP/1.1\r\n\r\n", "CONNECT é:1 HTTP/1.1\r\n\r\n", "CONNECT a:1 HTTP/1.1\n",
         "COPY a:1 HTTP/1.1\r\n\r\n", "\n",

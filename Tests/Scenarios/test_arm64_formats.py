@@ -34,6 +34,7 @@ SCENARIOS = {
     "containerd-hosts": ["test_containerd_hosts.Files.test_released_blocks_are_removed"],
     "containerd-report": ["test_containerd_sidecar.Sidecar.test_reports_of_other_releases_are_shown"],
     "credential-hashes": ["test_pull_secrets.SavedCredentials.test_old_hashes_of_a_release_last_only_for_kept_images"],
+    "docker-proxy": ["test_tunnel_fallback.OwnMachine"],
     "fleet-replicas": [
         "test_head_office.Restored.test_the_released_backup_is_restored",
         "test_head_office.Restored.test_the_released_setup_file_is_restored_with_the_identity",

@@ -71,7 +71,7 @@ class TunnelScenario(SiteScenario):
 
 
 class Protocol(TunnelScenario):
-    def test_a_tunnel_serves_only_pulls_of_its_registry(self):
+    def test_a_tunnel_leads_only_to_its_registry(self):
         self.open_shop("[tls]\nallow_http = false\n" + token_table("till"))
         ca = settings_of(self.shop)["registryAuthority"]
 
@@ -83,11 +83,10 @@ class Protocol(TunnelScenario):
         for query in "", "?ns=docker.io":
             self.assertEqual(self.expect(ask(OTHER, "GET", f"/v2/team/app/manifests/1{query}"), 200).body, self.foreign.manifest)
         self.assertEqual(ask(OTHER, "GET", f"/v2/team/app/blobs/{self.foreign.layer_digest}").body, self.foreign.layer)
-        self.expect(ask(OTHER, "GET", "/client-config"), 404)
-        for method, path in ("POST", "/v2/team/app/blobs/uploads/"), ("GET", "/v2/token?scope=repository:team/app:push,pull"):
-            self.assertIn(b"accepts no pushes", self.expect(ask(OTHER, method, path), 405).body)
+        self.expect(ask(ADDRESS, "GET", "/client-config"), 404)
+        for method, path in ("GET", "/client-config"), ("POST", "/v2/team/app/blobs/uploads/"), ("GET", "/v2/"):
+            self.assertIn(f"{OTHER} cannot be reached".encode(), self.expect(ask(OTHER, method, path, basic("robot", "secret")), 502).body)
         for path in "/v2/", "/v2/token":
-            self.assertIn(b"cannot check", self.expect(ask(OTHER, "GET", path, basic("robot", "secret")), 403).body)
             self.expect(ask(OTHER, "GET", path, token("till")), 200)
 
         bystander = self.serve(Server())
@@ -196,7 +195,6 @@ class Docker(TunnelScenario):
         self.assertNotIn("restarted", self.apply())
         self.assertNotIn("edgenode", self.till.run("cat /etc/hosts"))
         self.assert_pulls()
-        self.assertIn("accepts no pushes", self.till.run(f"docker push {OTHER}/team/app:1", check=False))
         self.assertEqual(proxy.requests, [])
         self.assertIn("earlier proxy", self.till.run("docker pull unknown.example/app", check=False))
         self.assertIn(("CONNECT", "unknown.example:443", None), proxy.requests)

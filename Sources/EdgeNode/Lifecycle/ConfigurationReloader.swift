@@ -64,7 +64,7 @@ final class ConfigurationReloader: Sendable {
     func replaceResponders(of server: HTTPServer) {
         let responder = responder()
         server.replace(responder)
-        server.replace(tunnels: RegistryTunnels(parts.configuration, node: responder, access: parts.access))
+        server.replace(tunnels: parts.tunnels(to: responder))
     }
 
     func controlResponder() throws(CommandFailure) -> any Responder {

@@ -5,6 +5,7 @@ import Bandwidth
 import BucketStore
 import ChunkStore
 import ClientAdmission
+import ClientConfig
 import ContentPolicy
 import DeltaTransfer
 import FleetHeadOffice
@@ -230,6 +231,20 @@ final class NodeComponents: Sendable {
     }
 
     var access: AccessRules { serving.withLock { $0.clients.accessControls.access } }
+
+    /// Returns the service for dockerd's tunnels under the current configuration. Blocks.
+    /// - Parameter responder: that of the client listener.
+    func tunnels(to responder: any Responder) -> RegistryTunnels {
+        let current = serving.withLock { $0 }
+        let node = TunnelNode(
+            responder: responder, access: current.clients.accessControls.access,
+            policy: current.clients.accessControls.policy, directory: current.registry.directory,
+            sessions: persistent.logins, isClientNode: current.configuration.mode.isClientNode,
+            report: PullObserver.observingFallbacks(for: clients, ignoring: BuiltInImage.repository))
+        return RegistryTunnels(
+            current.configuration, node: node, proxies: current.secrets.proxies,
+            logger: persistent.output.logger("registry"))
+    }
 
     /// Offers this node's content to the cluster and starts communicating with peers.
     func joinCluster() async throws {

@@ -171,6 +171,14 @@ final class Acceptor {
             arrival.hello = received
             return handOver(arrival, isWatched: isWatched)
         }
+        if arrival.transport == .plain, arrival.served == 0, arrival.reader.rest == .nothing,
+            received.readableBytesView.starts(with: ConnectParser.prefix)
+        {
+            // The client sends nothing behind the head until it has the response.
+            arrival.transport = .connect
+            let outcome = arrival.connect.append(received.readableBytesView).outcome
+            return answerConnect(outcome, arrival, isWatched: isWatched)
+        }
         _ = arrival.reader.append(received)
         guard arrival.served == 0, let next = answers.give(&arrival) else {
             return handOver(arrival, isWatched: isWatched)
@@ -213,13 +221,20 @@ final class Acceptor {
         }
         let (outcome, consumed) = arrival.connect.append(bytes[..<count])
         guard recv(arrival.descriptor, &bytes, consumed, 0) == consumed else { return end(arrival) }
+        answerConnect(outcome, arrival, isWatched: isWatched)
+    }
+
+    private func answerConnect(
+        _ outcome: ConnectParser.Outcome, _ arrival: consuming AcceptedConnection, isWatched: Bool
+    ) {
         switch outcome {
         case .incomplete: wait(arrival, isWatched: isWatched)
         case .malformed:
             serverContext.metrics.rejected.add(.malformed)
             refuse(arrival, "400 Bad Request", "The request must be CONNECT host:port HTTP/1.1.")
         case .complete(let authority):
-            guard let certificate = serverContext.tunnels.withLock({ $0 })?.certificate(for: authority) else {
+            let target = TunnelTarget(authority: authority, secret: arrival.connect.bearerToken)
+            guard let certificate = serverContext.tunnels.withLock({ $0 })?.certificate(for: target) else {
                 serverContext.metrics.rejected.add(.proxying)
                 // dockerd shows only the reason phrase.
                 return refuse(
@@ -228,10 +243,20 @@ final class Acceptor {
             }
             let response = "HTTP/1.1 200 OK\r\n\r\n"
             _ = send(arrival.descriptor, response, response.utf8.count, CInt(MSG_NOSIGNAL))
-            arrival.tunnel = Tunnel(authority: authority, certificate: certificate)
+            arrival.tunnel = Tunnel(target: target, certificate: certificate)
+            arrival.reader = tunnelReader(port: arrival.reader.port)
             arrival.transport = .tls
             handOver(arrival, isWatched: isWatched)
         }
+    }
+
+    /// Returns a reader that streams every request body, because a tunnel can carry pushes to any path.
+    private func tunnelReader(port: Int?) -> RequestReader {
+        var limits = serverContext.parserLimits
+        limits.isUpload = { _, _ in true }
+        var reader = RequestReader(limits: limits)
+        reader.port = port
+        return reader
     }
 
     private func refusePlain(_ arrival: AcceptedConnection) {

@@ -1,7 +1,7 @@
 import Support
 
 /// Reads the head of a CONNECT request (RFC 9110 section 9.3.6), and no byte of the tunnel that follows it.
-/// The header lines are ignored.
+/// Of the header lines, only `Proxy-Authorization` is read.
 package struct ConnectParser: Sendable {
     package enum Outcome: Equatable {
         case incomplete
@@ -31,6 +31,14 @@ package struct ConnectParser: Sendable {
             if head.suffix(4).elementsEqual("\r\n\r\n".utf8) { return (parseRequestLine(), consumed) }
         }
         return (.incomplete, consumed)
+    }
+
+    /// The token of `Proxy-Authorization: Bearer TOKEN`, if the head has that line.
+    var bearerToken: String? {
+        let prefix = "proxy-authorization: bearer ".utf8
+        let lines = head.split { $0 == UInt8(ascii: "\r") || $0 == UInt8(ascii: "\n") }
+        let line = lines.first { $0.lazy.map(ASCII.lowercased).starts(with: prefix) }
+        return line.map { String(decoding: $0.dropFirst(prefix.count), as: UTF8.self) }
     }
 
     private func parseRequestLine() -> Outcome {

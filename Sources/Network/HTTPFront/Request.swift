@@ -34,6 +34,9 @@ public struct Request: Sendable {
     package var connection: ConnectionSlot?
     /// Whether the server would cache the response, so that setting `Response.reuse` is worthwhile.
     package var wantsReuse = false
+    /// Whether the request is passed to its registry if the node cannot serve it, so that an error is not yet a
+    /// failed pull.
+    package var hasFallback = false
     /// An ID that is unique in this process and assigned in order of arrival. It correlates the log lines of
     /// one request.
     public var id: UInt64

@@ -1,5 +1,6 @@
 import Glibc
 import NIOCore
+import Upstream
 
 /// The network interfaces of this machine.
 package enum NetworkInterfaces {
@@ -20,6 +21,18 @@ package enum NetworkInterfaces {
     package static var addresses: [String] {
         ((try? System.enumerateDevices()) ?? []).filter { !isForGuests($0.name) }
             .compactMap { $0.address?.ipAddress }
+    }
+
+    /// Returns whether an address is in the subnet of an interface, so that no router lies in between. Blocks.
+    package static func isNeighbor(_ address: String) -> Bool {
+        guard let other = NetworkAddress(address) else { return false }
+        return ((try? System.enumerateDevices()) ?? []).contains { device in
+            guard let own = device.address?.ipAddress.flatMap({ NetworkAddress($0) }),
+                let mask = device.netmask?.ipAddress.flatMap({ NetworkAddress($0) }),
+                own.bytes.count == other.bytes.count, mask.bytes.count == other.bytes.count
+            else { return false }
+            return mask.bytes.indices.allSatisfy { (own.bytes[$0] ^ other.bytes[$0]) & mask.bytes[$0] == 0 }
+        }
     }
 
     /// Whether an interface is a bridge to local containers or virtual machines. Such bridges have the same

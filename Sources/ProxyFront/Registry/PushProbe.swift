@@ -56,7 +56,7 @@ struct PushProbe: Sendable {
     /// Counts the types before the `*/*` that ends containerd's `Accept`: one for a push, several when it
     /// resolves a name. containerd sends no credentials until challenged, so nothing else identifies its
     /// pushes.
-    private static func containerdTypeCount(_ request: Request) -> Int? {
+    static func containerdTypeCount(_ request: Request) -> Int? {
         let items = request.headers.values("Accept").flatMap { $0.split(separator: ",") }
         guard items.count > 1, items.last?.drop(while: { $0 == " " }) == "*/*" else { return nil }
         return items.count - 1

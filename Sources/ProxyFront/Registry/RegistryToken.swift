@@ -8,6 +8,7 @@ import RegistryCore
 /// docker without credentials cannot pull at all, but it does request a token anonymously.
 enum RegistryToken {
     static let path = "/v2/token"
+    static let service = "edgenode"
 
     /// The purpose of a token request.
     enum Scopes {
@@ -58,7 +59,7 @@ enum RegistryToken {
     /// challenge stays Basic.
     static func offer(_ headers: inout Headers, to request: Request) {
         guard headers["WWW-Authenticate"] != nil, let address = request.ownAddress else { return }
-        headers["WWW-Authenticate"] = "Bearer realm=\"\(address)\(path)\",service=\"edgenode\""
+        headers["WWW-Authenticate"] = "Bearer realm=\"\(address)\(path)\",service=\"\(service)\""
     }
 
     static func answer(_ token: Result<String, AccessDenial>) -> Response {

@@ -4,7 +4,7 @@ import Support
 
 import class FoundationEssentials.JSONEncoder
 
-/// The settings with which a node terminates the tunnels of its own machine's dockerd (Sources/Node/client-nodes.md).
+/// The settings with which a node terminates the tunnels of its own machine's dockerd (Sources/Node/tunnels.md).
 /// `edgenode clients configure` saves them in the data directory, and the node reads each change at the next tunnel.
 package struct DockerProxySettings: Codable, Equatable, Sendable {
     /// `edgenode clients proxy` sends this in each CONNECT request, as `Proxy-Authorization: Bearer SECRET`.

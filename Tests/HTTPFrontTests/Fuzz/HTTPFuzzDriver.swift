@@ -36,6 +36,7 @@ enum HTTPFuzzDriver {
         }
         precondition(outcome == expected.outcome && offset == expected.consumed, "the split changes nothing")
         if case .complete(let authority) = outcome {
+            precondition(parser.bearerToken == whole.bearerToken, "the split does not change the token")
             precondition(
                 authority.utf8.allSatisfy { (0x21..<0x7f).contains($0) }, "an authority is printable")
         }

@@ -7,13 +7,16 @@ package struct RegistryErrorBody: Decodable {
     package struct Entry: Decodable {
         package let code: String?
         package let message: String?
+        /// Empty unless the field is an object of strings.
+        package let detail: [String: String]
 
-        private enum CodingKeys: CodingKey { case code, message }
+        private enum CodingKeys: CodingKey { case code, message, detail }
 
         package init(from decoder: any Decoder) {
             let fields = try? decoder.container(keyedBy: CodingKeys.self)
             code = try? fields?.decode(String.self, forKey: .code)
             message = try? fields?.decode(String.self, forKey: .message)
+            detail = (try? fields?.decode([String: String].self, forKey: .detail)) ?? [:]
         }
     }
 

@@ -86,6 +86,8 @@ package struct RegistryError: Error, Sendable, Equatable {
     }
 
     private var body: [UInt8] {
+        var detail = detail
+        if code == .denied, detail[PolicyDenial.detailKey] == nil { detail[PolicyDenial.detailKey] = "false" }
         let entry = Wire.Entry(code: code.rawValue, message: message, detail: detail.isEmpty ? nil : detail)
         return RegistryJSON.encode(Wire(errors: [entry]))
     }

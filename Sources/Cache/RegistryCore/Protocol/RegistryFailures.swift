@@ -46,7 +46,7 @@ enum RegistryFailures {
             )
         case .upstream(.refused(let response))
         where response.status == 403 && response.isOfParent && response.isOfRegistry:
-            .denied("\(response.upstreamName) responded: \(response.words)")
+            denial(ofParent: response)
         case .upstream(.refused(let response)) where response.status == 401 || response.status == 403:
             response.isOfRegistry
                 ? refusal(response)
@@ -69,6 +69,11 @@ enum RegistryFailures {
         case .store:
             RegistryError(.internalServerError, .unknown, "\(wanted.name) cannot be served: \(failure)")
         }
+    }
+
+    private static func denial(ofParent response: UpstreamErrorResponse) -> RegistryError {
+        let reason = "\(response.upstreamName) responded: \(response.words)"
+        return PolicyDenial.isStated(in: response.body) ? .deniedByPolicy(reason) : .denied(reason)
     }
 
     private static func missing(_ wanted: Wanted, _ reason: String) -> RegistryError {

@@ -1,23 +1,15 @@
 import PullThrough
+import Support
 import Upstream
-
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
 
 /// Tells the refusal of content outside a site's scope from other denials (Sources/Gossip/wire-formats.md).
 package enum ScopeRefusal {
     /// The key in the `detail` of a registry error. Its value is the repository.
     static let detailKey = "outside_scope"
 
-    private struct Body: Decodable {
-        struct Entry: Decodable { let detail: [String: String]? }
-
-        let errors: [Entry]
-    }
-
     /// Returns the repository if `body` is a node's refusal of an image outside the scope.
     package static func repository(in body: [UInt8]) -> String? {
-        (try? JSONDecoder().decode(Body.self, from: Data(body)))?.errors.first?.detail?[detailKey]
+        RegistryErrorBody.decode(body)?.errors.first?.detail[detailKey]
     }
 
     /// Recognizes a refusal that has only a message: that of a parent of release 0.5.0 or earlier, and that of a

@@ -34,14 +34,18 @@ package final class RepositoryAccess: Sendable {
 
     /// Throws if the policy denies the subject. Waits for the webhook if the rule has one.
     package func enforcePolicy(on subject: PolicySubject) async throws(RegistryError) {
-        if case .deny(let reason) = await policy.verdict(on: subject).value { throw .denied(reason) }
+        if case .deny(let reason) = await policy.verdict(on: subject).value {
+            throw .deniedByPolicy(reason)
+        }
     }
 
     /// Throws if the content lacks what the policy requires, such as a signature.
     package func enforcePolicy(on content: PolicyContent, _ admitted: AdmittedRequest)
         async throws(RegistryError)
     {
-        if case .deny(let reason) = await verdict(on: content, admitted).value { throw .denied(reason) }
+        if case .deny(let reason) = await verdict(on: content, admitted).value {
+            throw .deniedByPolicy(reason)
+        }
     }
 
     package func isAllowedNow(_ content: PolicyContent, _ admitted: AdmittedRequest) -> Bool {

@@ -65,6 +65,22 @@ package struct PullObserver: Responder {
         }
     }
 
+    /// Returns the function that is told the final response to each request with `hasFallback` that the node could
+    /// not serve.
+    package static func observingFallbacks(for monitor: ClientMonitor, ignoring repository: String)
+        -> @Sendable (Request, Response) -> Void
+    {
+        let observer = PullObserver(inner: Router([]), monitor: monitor, ignoredRepository: repository)
+        return { request, response in
+            guard monitor.isActive.load(ordering: .relaxed) else { return }
+            if response.status.code < 400 {
+                observer.noteSuccess(of: request)
+            } else {
+                observer.noteFailure(of: request, response: response)
+            }
+        }
+    }
+
     package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool {
         inner.takesUpload(method, target)
     }
@@ -94,15 +110,11 @@ package struct PullObserver: Responder {
 
     private func observe(_ response: Response, to request: Request) -> Response {
         guard response.status.code < 400 else {
-            noteFailure(of: request, response: response)
+            if !request.hasFallback { noteFailure(of: request, response: response) }
             return response
         }
         guard Self.isForManifest(request.target) else {
-            if monitor.hasFailures.load(ordering: .relaxed), let client = request.client {
-                monitor.table.withLock {
-                    $0.stored.failures.noteSuccess(request.target, client: $0.addresses.key(of: client))
-                }
-            }
+            noteSuccess(of: request)
             return response
         }
         guard let client = client(of: request), let digest = response.headers["Docker-Content-Digest"] else {
@@ -114,6 +126,13 @@ package struct PullObserver: Responder {
         var response = response
         response.reuse = response.reuse.map { Reuse(inner: $0, manifest: manifest) }
         return response
+    }
+
+    private func noteSuccess(of request: Request) {
+        guard monitor.hasFailures.load(ordering: .relaxed), let client = request.client else { return }
+        monitor.table.withLock {
+            $0.stored.failures.noteSuccess(request.target, client: $0.addresses.key(of: client))
+        }
     }
 
     /// - Parameter response: nil if the client has given up.

@@ -1,0 +1,83 @@
+import Access
+import HTTPFront
+import OCI
+import RegistryCore
+import Routing
+import Support
+
+/// The parts of the node that its tunnels use.
+package struct TunnelNode: Sendable {
+    let responder: any Responder
+    let access: AccessRules
+    private let policy: any PolicyControl
+    private let directory: RegistryDirectory
+    let sessions: SessionTokenIssuer
+    /// A client node does not get docker's logins. It would serve what it fetched with them to all local users.
+    let isClientNode: Bool
+    let report: @Sendable (Request, Response) -> Void
+
+    /// - Parameters:
+    ///   - responder: that of the client listener, with its access checks and limits.
+    ///   - report: is told how each pull has ended that the node could not serve.
+    package init(
+        responder: any Responder, access: AccessRules, policy: any PolicyControl,
+        directory: RegistryDirectory,
+        sessions: SessionTokenIssuer, isClientNode: Bool,
+        report: @escaping @Sendable (Request, Response) -> Void
+    ) {
+        self.responder = responder
+        self.access = access
+        self.policy = policy
+        self.directory = directory
+        self.sessions = sessions
+        self.isClientNode = isClientNode
+        self.report = report
+    }
+
+    /// Returns whether a caller without a login is one of the site's clients rather than a guest or a stranger: the
+    /// access rules give its address some private images.
+    func isClient(withoutLogin original: Request) async -> Bool {
+        var request = original
+        request.headers.remove("Authorization")
+        guard access.allowsAnonymous(request), case .success(let scope) = await access.scope(of: request)
+        else { return false }
+        return directory.upstreams.contains { scope.gives(.private, of: $0.host) }
+    }
+
+    /// Returns the denial if the node's policy forbids a name.
+    func denial(ofName asked: RegistryRequest) async -> RegistryError? {
+        guard let (repository, tag, digest) = subject(of: asked) else { return nil }
+        return await denial(policy.verdict(on: .image(repository, tag: tag, digest: digest)))
+    }
+
+    /// Returns the denial if the node's policy forbids the content that the registry has for a name.
+    /// - Parameter stated: the digest in the registry's response.
+    func denial(ofContent asked: RegistryRequest, stated: Digest?) async -> RegistryError? {
+        guard let (repository, tag, requested) = subject(of: asked), let digest = requested ?? stated
+        else { return nil }
+        let content: PolicyContent
+        switch asked.endpoint {
+        case .manifest: content = .manifest(repository, tag: tag, digest)
+        case .blob: content = .blob(repository, digest)
+        case .base, .catalog, .tags, .referrers: return nil
+        }
+        let name = policy.verdict(on: .image(repository, tag: tag, digest: digest))
+        return await denial(name.and { [policy] in policy.verdict(onContent: content) })
+    }
+
+    private func denial(_ decision: PolicyDecision) async -> RegistryError? {
+        guard case .deny(let reason) = await decision.value else { return nil }
+        return .deniedByPolicy(reason)
+    }
+
+    private func subject(of asked: RegistryRequest) -> (Repository, Tag?, Digest?)? {
+        guard !policy.allowsAll,
+            let repository = try? directory.resolve(path: asked.path, namespace: asked.namespace).repository
+        else { return nil }
+        return switch asked.endpoint {
+        case .manifest(.tag(let tag)): (repository, tag, nil)
+        case .manifest(.digest(let digest)), .blob(let digest): (repository, nil, digest)
+        case .base, .catalog, .tags, .referrers: (repository, nil, nil)
+        }
+    }
+}
