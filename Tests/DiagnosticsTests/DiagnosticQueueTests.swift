@@ -33,6 +33,16 @@ import Testing
         #expect(rest.isEmpty)
     }
 
+    @Test func aClientNodeGetsOnlyItsOwnRequests() throws {
+        var queue = DiagnosticQueue()
+        let request = try keys.request()
+        _ = queue.add(request, now: now)
+        let taken = [keys.neighbor.id, keys.node.id].map { queue.take(ofNode: $0, now: now) }
+        #expect(taken == [[], [request.bytes]])
+        #expect(queue.request(request.id, ofNode: keys.neighbor.id) == nil)
+        #expect(queue.request(request.id, ofNode: keys.node.id) == request)
+    }
+
     @Test func requestsAreLimitedAndExpire() throws {
         var queue = DiagnosticQueue()
         let added = try (0..<5).map { queue.add(try keys.request(id: $0), now: now) }

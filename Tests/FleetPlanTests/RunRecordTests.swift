@@ -26,6 +26,19 @@ import Testing
         }
     }
 
+    @Test func theLastSuccessOutlastsLaterRunsAndARetry() {
+        var record = RunRecord()
+        record.record(RunStatus(.running), of: 70, number: 1)
+        #expect(record.lastSuccess == nil)
+        // Another revision has become active during the run.
+        record.record(RunStatus(.succeeded), of: 70, number: nil)
+        record.record(RunStatus(.failed), of: 80, number: 2)
+        record.discardResult()
+        #expect(record.lastSuccess == 1 && record.isDue(80))
+        record.record(RunStatus(.succeeded), of: 80, number: 2)
+        #expect(record.lastSuccess == 2)
+    }
+
     @Test func postponementsDoNotCountAsInterruptions() {
         var record = RunRecord()
         for _ in 0..<10 {

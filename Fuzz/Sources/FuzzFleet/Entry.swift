@@ -20,6 +20,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     checkFailedPulls(input)
     checkDiagnostics(input, key: key)
     checkProblems(input, key: key)
+    checkClientLink(input, key: key)
     var delivery = Rollout.Delivery()
     delivery.targets = [SiteSelector(rawValue: "*")]
     var rollout = Rollout("till", after: nil, Rollout.Content(), delivery, now: 1)

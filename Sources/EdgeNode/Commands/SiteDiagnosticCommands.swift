@@ -84,8 +84,8 @@ struct SiteAlarmsCommand: AsyncParsableCommand {
 
 struct SiteDiagnosticOptions: ParsableArguments {
     @Argument(help: "The site's name.") var name: String
-    @Option(help: ArgumentHelp("Ask only the node with this name or key.", valueName: "node")) var node:
-        String?
+    @Option(help: ArgumentHelp("Ask only the node or client node with this name or key.", valueName: "node"))
+    var node: String?
     @OptionGroup var options: FleetOptions
 
     /// Prints the answers.

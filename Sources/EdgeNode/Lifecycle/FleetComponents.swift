@@ -7,6 +7,7 @@ import FleetSiteJoin
 import Gossip
 import Hosting
 import Logging
+import MachineClients
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
@@ -84,7 +85,7 @@ struct FleetComponents: Sendable {
         let name =
             serving.configuration.node.shownName
             ?? parts.persistent.shortKey.filter { $0.isLetter || $0.isNumber }
-        return FleetEnvironment(
+        var environment = FleetEnvironment(
             serving.configuration, name: name, node: parts, prefetcher: prefetcher(serving, parts.persistent),
             access: controls.access, policy: controls.policy, transport: serving.transport
         ) { [modules = serving.modules] parent in
@@ -92,6 +93,10 @@ struct FleetComponents: Sendable {
                 modules.upstreams(for: $0).first
             }
         }
+        environment.publishClientSettings = { [configuration = serving.configuration] in
+            await SetupPublisher.publishNow(configuration)
+        }
+        return environment
     }
 
     private static func office(_ serving: ServingComponents, _ persistent: PersistentComponents) -> HeadOffice

@@ -5,6 +5,7 @@ import FleetModel
 import FleetSite
 import FleetSiteJoin
 import Gossip
+import HTTPFront
 import NodeCluster
 import Prefetch
 import PullThrough
@@ -27,6 +28,13 @@ struct FleetParts: FleetNode {
     var link: LinkBytes { persistent.bandwidth.link }
     var linkChannel: LinkChannel { persistent.linkChannel }
     var clientListener: String? { persistent.clientAuthority.ownAddress }
+    var clientProfileChanges: Watched<Int> { persistent.clientAuthority.changes }
+
+    func clientProfile(for request: Request) async throws -> ClientProfile {
+        try await persistent.clientAuthority.profile(for: request)
+    }
+
+    func hasRemoved(clientNode: NodeID) -> Bool { persistent.clientAuthority.isRemoved(clientNode) }
 
     func diagnose(_ query: DiagnosticQuery) async -> DiagnosticAnswer {
         await persistent.diagnostics.answer(query)

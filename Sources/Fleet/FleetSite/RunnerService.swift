@@ -33,11 +33,7 @@ package struct RunnerService: Sendable {
         }
     }
 
-    package struct Revision: Codable, Sendable {
-        package var id: UInt64
-        package var number: Int
-        package var images: [Rollout.Image]
-    }
+    package typealias Revision = SiteRelease.Revision
 
     package struct Reply: Codable, Sendable {
         package var changed: Bool
@@ -107,7 +103,10 @@ package struct RunnerService: Sendable {
         else {
             throw CommandFailure(.usage, "a report needs an id and a status with at most 400 bytes of output")
         }
-        return try await ledger.update(request.name) { $0?.record(status, of: id) }
+        if status.state == .running { await reporter.environment.value.publishClientSettings() }
+        let active = ledger.activeRevision(of: request.name)
+        let number = active?.id == id ? active?.number : nil
+        return try await ledger.update(request.name) { $0?.record(status, of: id, number: number) }
     }
 
     private func discardResult(of name: String) async throws -> Bool {
@@ -117,18 +116,20 @@ package struct RunnerService: Sendable {
                 "\(name) has no runner on this node; start one: systemctl enable --now edgenode-run@\(name)")
         }
         guard state == .failed || state == .succeeded else { return false }
-        return try await ledger.update(name) { $0 = RunRecord() }
+        return try await ledger.update(name) { $0?.discardResult() }
     }
 
     private func dueRevision(of name: String) -> Revision? {
-        // A local rollback saves the active revision before it switches the tags.
-        guard let active = ledger.activeRevision(of: name),
-            agent.settledRevision(of: name) == active.revision,
-            ledger.runs.value[name]?.isDue(active.id) == true
+        guard var active = ledger.activeRevision(of: name), ledger.runs.value[name]?.isDue(active.id) == true
         else { return nil }
+        if let follower = ledger.follower {
+            // A program that cannot pull would fail, and stop a canary.
+            return reporter.isConnected && follower.rollouts.value.isPullable(name) ? active : nil
+        }
+        // A local rollback saves the active revision before it switches the tags.
+        guard agent.settledRevision(of: name) == active.number else { return nil }
         let prefetcher = reporter.environment.value.prefetcher
-        return Revision(
-            id: active.id, number: active.revision,
-            images: active.content.images.map { $0.qualified(prefetcher) })
+        active.images = active.images.map { $0.qualified(prefetcher) }
+        return active
     }
 }

@@ -31,7 +31,12 @@ package final class SiteService: Sendable {
         environment = Watched(initial)
         library = RolloutLibrary(directory: directory, logger: logger)
         agent = SiteAgent(library, records, environment, logger: logger)
-        let runs = RunLedger(directory: directory, records: records)
+        var follower: ReleaseFollower?
+        if initial.isClientNode {
+            follower = ReleaseFollower(
+                directory: directory, enrollment: initial.clientEnrollmentID, logger: logger)
+        }
+        let runs = RunLedger(directory: directory, records: records, follower: follower)
         clientNodes = ClientNodeStore(directory: directory, clock: initial.clock, logger: logger)
         reporter = Reporter(
             library, agent: agent, runs: runs, table: table, clientNodes: clientNodes.table, environment,
@@ -70,11 +75,15 @@ package final class SiteService: Sendable {
         apply: @escaping @Sendable (SettingsLayer?) async throws -> Void
     ) async {
         var driver = LinkDriver(reporter, host: host)
-        async let installing: Void = agent.run()
+        async let installing: Void = installRollouts()
         async let applying: Void = applySettingsOfRollouts(apply)
         async let saving: Void = clientNodes.keepSaved()
         await driver.run()
         _ = await (installing, applying, saving)
+    }
+
+    private func installRollouts() async {
+        if !environment.value.isClientNode { await agent.run() }
     }
 
     private func applySettingsOfRollouts(_ apply: @Sendable (SettingsLayer?) async throws -> Void) async {
@@ -102,10 +111,17 @@ package final class SiteService: Sendable {
 
     package func release(_ rollout: Rollout) async throws { try await agent.release(rollout) }
 
+    /// Returns what this node offers of a rollout to a client node, or nil if it has no list of that name.
+    /// - Parameter clientRevision: the `id` of the client node's active revision, if it has one.
+    package func releaseOffer(of name: String, clientRevision: UInt64?) -> ReleaseOffer? {
+        reporter.releaseOffer(of: name, clientRevision: clientRevision)
+    }
+
     // MARK: new machines
 
     var mayBeNewMachine: Bool {
         let current = environment.value
+        guard !current.isClientNode else { return false }
         return records.initialRollouts.value?.isEmpty != true
             && (!current.parents.isEmpty || current.usesClusterParents)
             && (!current.settings.trustedKeys.isEmpty || current.node.cluster != nil)
@@ -140,7 +156,12 @@ package final class SiteService: Sendable {
 
     /// This node's own progress with each rollout that targets it, or of which it keeps a revision.
     package var progress: [String: RolloutProgress] {
-        reporter.entries.mapValues(\.progress).filter { $1.state != .untargeted || $1.activeRevision != nil }
+        if let follower = reporter.runs.follower {
+            return follower.rollouts.value.progress(of: reporter.entries, isConnected: reporter.isConnected)
+        }
+        return reporter.entries.mapValues(\.progress).filter {
+            $1.state != .untargeted || $1.activeRevision != nil
+        }
     }
 
     /// - Parameter includesOtherZones: whether to ask the members across the WAN too.
@@ -180,6 +201,10 @@ package final class SiteService: Sendable {
 
     /// Accepts a signed list from a bundle, and returns a note for the operator.
     package func accept(_ bytes: [UInt8]) async throws -> String {
+        guard !environment.value.isClientNode else {
+            throw CommandFailure(
+                .usage, "a client node installs no rollouts; import the bundle on the site's nodes")
+        }
         let signed = try SignedRollout(parsing: bytes)
         let isNew = try await reporter.accept(signed)
         agent.wake()

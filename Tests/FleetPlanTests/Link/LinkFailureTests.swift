@@ -47,6 +47,16 @@ import Testing
         #expect(link.log.map(\.kind) == [.report, .report, .poll])
     }
 
+    @Test func aClientNodeWhoseLoginIsRefusedAsksItsProfileForTheCause() {
+        var link = SimulatedLink()
+        link.view.isClientNode = true
+        link.reportFailures[first] = .unauthorized("401")
+        link.profileFailure = "refused"
+        link.run(seconds: 1)
+        #expect(link.times(of: .profile(.download)) == [0])
+        #expect(!link.problems.contains("parent_refuses_login"))
+    }
+
     @Test func retriesStayFrequentWhileARolloutWaits() {
         var link = SimulatedLink()
         link.view.entries["till"] = NodeReport.Entry(serial: 1, RolloutProgress(.fetching))

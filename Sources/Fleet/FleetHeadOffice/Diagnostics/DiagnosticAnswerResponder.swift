@@ -1,6 +1,7 @@
 import Access
 import FleetModel
 import FleetSite
+import Gossip
 import HTTPFront
 import NIOCore
 import Support
@@ -27,17 +28,24 @@ package struct DiagnosticAnswerResponder: Responder {
 
     private func record(_ request: Request) async throws -> Response {
         let id = QueryFields(request.query).values("id").first ?? ""
-        guard let login = fleet.environment.access.site(of: request) else {
-            return .text(.forbidden, "only an enrolled site may upload an answer")
+        let access = fleet.environment.access
+        let sender: String
+        let asked: DiagnosticRequest?
+        if let login = access.site(of: request) {
+            sender = login.node
+            asked = fleet.diagnostics.value.request(id, ofSite: login.site)
+        } else if let client = access.clientNode(of: request) {
+            sender = "\(client.key)"
+            asked = fleet.diagnostics.value.request(id, ofNode: client.key)
+        } else {
+            return .text(.forbidden, "only an enrolled site or a client node may upload an answer")
         }
-        guard fleet.diagnostics.value.request(id, ofSite: login.site) != nil else {
-            return .text(.notFound, "this site has no such request")
-        }
+        guard asked != nil else { return .text(.notFound, "this site has no such request") }
         var bytes = request.body.map { Array($0.readableBytesView) } ?? []
         while bytes.count <= DiagnosticAnswer.byteLimit, let part = try await request.upload?.next() {
             bytes += part.readableBytesView
         }
-        guard fleet.diagnostics.update({ $0.record(bytes, for: id, from: login.node) }) else {
+        guard fleet.diagnostics.update({ $0.record(bytes, for: id, from: sender) }) else {
             return .text(.forbidden, "the answer is too large, or the node that was asked has not signed it")
         }
         return .text(.ok, "ok")

@@ -17,28 +17,37 @@ struct DiagnosticCollector: Sendable {
     /// - Throws: `CommandFailure` if the query names no node.
     func run() async throws -> SiteDiagnosis {
         let site = try fleet.diagnosticTargets(ofSite: query.site)
-        let targets = site.filter { query.node == nil || [$0.name, $0.key].contains(query.node) }
+        var targets = site.filter { query.node == nil || [$0.name, $0.key].contains(query.node) }
+        let clients = DiagnosticTarget.clientNodes(for: query, among: fleet.clientNodes(ofSite: query.site))
+        targets += clients
+        // A site that cannot poll fetches a request with its next report.
+        let siteInterval = site.compactMap(\.report?.interval).min() ?? .zero
         guard !targets.isEmpty else {
             throw CommandFailure(
                 .usage, "\(query.site) has no node \(query.node ?? ""); see edgenode site show \(query.site)")
         }
-        let results = try await withThrowingTaskGroup(of: SiteDiagnosis.Node.self) { group in
+        var results = try await withThrowingTaskGroup(of: SiteDiagnosis.Node.self) { group in
             for target in targets {
                 group.addTask {
                     if let obstacle = target.obstacle(among: site) { return obstacle }
                     if query.verb == .alarms, query.seenUntil == nil, let known = target.alarmsFromReport {
                         return known
                     }
-                    return try await ask(target)
+                    return try await ask(target, interval: target.report?.interval ?? siteInterval)
                 }
             }
             return try await group.reduce(into: [SiteDiagnosis.Node]()) { $0.append($1) }
+        }
+        if query.node == nil {
+            results.removeAll { result in
+                result.state != .answered && clients.contains { $0.key == result.key }
+            }
         }
         return SiteDiagnosis(
             site: query.site, nodes: results.sorted { ($0.name, $0.key) < ($1.name, $1.key) })
     }
 
-    private func ask(_ target: DiagnosticTarget) async throws -> SiteDiagnosis.Node {
+    private func ask(_ target: DiagnosticTarget, interval: Duration) async throws -> SiteDiagnosis.Node {
         let request = try DiagnosticRequest(
             query, id: Blake2b.random(16), for: try NodeID(parsing: target.key), by: user,
             key: fleet.environment.node.key)
@@ -54,7 +63,7 @@ struct DiagnosticCollector: Sendable {
         }
         defer { for follower in followers { follower.cancel() } }
 
-        let progress = try await wait(for: request, interval: target.report?.interval ?? .zero, remote)
+        let progress = try await wait(for: request, to: target, interval: interval, remote)
         switch progress.stage {
         case .answered:
             guard let answer = try? DiagnosticAnswer(parsing: progress.answer, for: request) else {
@@ -62,6 +71,8 @@ struct DiagnosticCollector: Sendable {
             }
             return SiteDiagnosis.Node(name: target.name, key: target.key, answer: answer)
         case .taken: return target.result(.timeout, "the site has the request, but no answer has arrived")
+        case .dropped where target.isClientNode:
+            return target.result(.offline, "it is switched off, or cannot reach the site's nodes")
         case .dropped: return target.result(.timeout, "the site's other nodes cannot reach it")
         case .waiting:
             let missing = peers.filter { remote.value[$0.node] == nil }.map { $0.name ?? "\($0.node)" }
@@ -77,7 +88,7 @@ struct DiagnosticCollector: Sendable {
 
     /// - Parameter interval: the node's report interval, which is its delay if it cannot poll.
     private func wait(
-        for request: DiagnosticRequest, interval: Duration,
+        for request: DiagnosticRequest, to target: DiagnosticTarget, interval: Duration,
         _ remote: Watched<[NodeID: DiagnosticQueue.Progress]>
     ) async throws -> DiagnosticQueue.Progress {
         let start = fleet.clock.now
@@ -87,7 +98,8 @@ struct DiagnosticCollector: Sendable {
             let timeout: Duration =
                 switch progress.stage {
                 case .waiting: min(interval, .seconds(60)) + Self.reportTimeout
-                case .dropped: Self.reportTimeout
+                // For a client node, the node that has given up has asked all its neighbors.
+                case .dropped: target.isClientNode ? .zero : Self.reportTimeout
                 case .taken: request.timeout + Self.reportTimeout
                 case .answered: .zero
                 }
@@ -118,7 +130,7 @@ extension FleetService {
         if let progress = diagnostics.value.progress(of: request.id) { return progress }
         guard diagnostics.update({ $0.add(request, now: clock.now) }) else { return nil }
         let keys = environment.inventory.sites[request.query.site]?.nodes.map(\.key) ?? []
-        sessions.endPolls(of: keys.compactMap { try? NodeID(parsing: $0) })
+        sessions.endPolls(of: keys.compactMap { try? NodeID(parsing: $0) } + [request.node])
         return DiagnosticQueue.Progress()
     }
 }

@@ -10,12 +10,17 @@ struct DiagnosticTarget: Sendable {
     let isJoined: Bool
     /// The node's latest report, unless it is offline.
     let report: NodeReport?
+    /// A client node has no report here, and only the site's nodes know whether it is on at this moment.
+    var isClientNode = false
 
     /// Whether the head office's replies reach this node, which can then pass requests on to its neighbors.
     private var isConnected: Bool { isJoined && report?.sections != nil && report?.isIndirect == false }
 
     /// Returns the result for a node that cannot be asked, or nil.
     func obstacle(among site: [DiagnosticTarget]) -> SiteDiagnosis.Node? {
+        if isClientNode {
+            return site.contains(where: \.isConnected) ? nil : obstacleToClientNode(among: site)
+        }
         guard isJoined else {
             return result(.adopted, "it is configured by hand; run edgenode join on it with a site token")
         }
@@ -28,6 +33,13 @@ struct DiagnosticTarget: Sendable {
             .indirect,
             "it reports through another node, such as a regional parent, which cannot pass the request on; "
                 + "connect one node of the site to the head office")
+    }
+
+    private func obstacleToClientNode(among site: [DiagnosticTarget]) -> SiteDiagnosis.Node {
+        guard site.contains(where: { $0.report != nil }) else {
+            return result(.offline, "none of the site's nodes reports; see edgenode fleet")
+        }
+        return result(.indirect, "no node of the site is connected to the head office itself; connect one")
     }
 
     /// Returns the result of the verb `alarms` for a node that need not or cannot be asked, or nil.
@@ -43,6 +55,24 @@ struct DiagnosticTarget: Sendable {
 
     func result(_ state: SiteDiagnosis.State, _ detail: String) -> SiteDiagnosis.Node {
         SiteDiagnosis.Node(name: name, key: key, state: state, detail: detail)
+    }
+}
+
+extension DiagnosticTarget {
+    /// Returns the client nodes that a query is for. They are asked only by name, because many may be off, or for the
+    /// alarms that they have reported.
+    static func clientNodes(for query: DiagnosticQuery, among all: [VouchedClientNode]) -> [DiagnosticTarget]
+    {
+        var selected = all.filter { node in
+            guard let wanted = query.node else { return query.verb == .alarms && !node.state.alarms.isEmpty }
+            return [node.state.name, "\(node.state.key)"].contains(wanted)
+        }
+        // A reinstalled machine leaves its earlier key behind.
+        if selected.contains(where: { $0.presence == .on }) { selected.removeAll { $0.presence == .off } }
+        return selected.map {
+            DiagnosticTarget(
+                name: $0.state.name, key: "\($0.state.key)", isJoined: true, report: nil, isClientNode: true)
+        }
     }
 }
 

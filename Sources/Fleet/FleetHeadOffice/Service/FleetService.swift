@@ -46,6 +46,7 @@ package final class FleetService: Sendable {
             directory: directory, publisher: publisher, office: office, logger: logger)
         sessions = PollSessions(site: site, table: table, office: office, replicator: replicator)
         restoreClientLists()
+        site.diagnostics.connect(relay: self)
         connect()
         watchProblems()
     }
@@ -109,6 +110,7 @@ package final class FleetService: Sendable {
                 }
             }
             group.addTask { await self.dropRevokedNodes() }
+            group.addTask { await self.dropRemovedClientNodes() }
             group.addTask { await self.watchRefusals() }
             group.addTask { await self.watchRecovery() }
             group.addTask { await self.replicator.run() }

@@ -91,6 +91,11 @@ package struct RolloutRoutes: Sendable {
         -> RolloutChange
     {
         let name = request.name
+        guard !fleet.environment.isClientNode else {
+            throw CommandFailure(
+                .usage,
+                "a client node follows the site's nodes; run the command on them, or at the head office")
+        }
         let isFromAnotherNode = fleet.publisher.own(name) == nil && fleet.site.list(named: name) != nil
         guard isFromAnotherNode, request.expectedRevision == nil else {
             return try await fleet.replicator.change {

@@ -44,6 +44,10 @@ package struct SyncResponder: Responder {
                 if isForMembers, !fields.values(ClientNodeVoucher.queryField).isEmpty {
                     return Self.binary(fleet.site.voucher.answerToMember)
                 }
+                if !isForMembers, let (key, name) = environment.access.clientNode(of: request) {
+                    return try await ClientNodeSync(fleet: fleet, request: request, key: key, name: name)
+                        .respond()
+                }
                 if !isForMembers { try await admit(request) }
                 if request.method == .post { return try await fleet.recoverList(from: request) }
                 if let name = fields.values("rollout").first {
@@ -234,7 +238,7 @@ package struct SyncResponder: Responder {
         return binary(isPlain ? list.bytes : try await CompressedList.compress(list.bytes))
     }
 
-    private static func binary(_ bytes: [UInt8]) -> Response {
+    static func binary(_ bytes: [UInt8]) -> Response {
         Response(status: .ok, headers: ["Cache-Control": "no-store"], body: .array(bytes))
     }
 }

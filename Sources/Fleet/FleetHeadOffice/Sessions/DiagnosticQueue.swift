@@ -1,7 +1,9 @@
 import FleetModel
+import Gossip
 import Support
 
-/// The diagnostic requests for which an operator is waiting at any node of this head office.
+/// The diagnostic requests that wait for the nodes that report to this one: those of the operators at any node of this
+/// head office, and those that this node passes on.
 struct DiagnosticQueue: Sendable {
     /// How far a request has come. Of those at several head office nodes, the greatest counts.
     enum Stage: UInt8, Sendable {
@@ -54,10 +56,26 @@ struct DiagnosticQueue: Sendable {
         entries[id].flatMap { $0.request.query.site == site ? $0.request : nil }
     }
 
+    /// Returns a request if it is for this node.
+    func request(_ id: String, ofNode node: NodeID) -> DiagnosticRequest? {
+        entries[id].flatMap { $0.request.node == node ? $0.request : nil }
+    }
+
     /// Hands the unanswered requests of a site to one of its nodes, which passes on those for its neighbors.
     mutating func take(ofSite site: String, by key: String, now: ContinuousClock.Instant) -> [[UInt8]] {
+        take(by: key, now: now) { $0.query.site == site }
+    }
+
+    /// Hands its own unanswered requests to a node that speaks only for itself.
+    mutating func take(ofNode node: NodeID, now: ContinuousClock.Instant) -> [[UInt8]] {
+        take(by: "\(node)", now: now) { $0.node == node }
+    }
+
+    private mutating func take(
+        by key: String, now: ContinuousClock.Instant, where isIncluded: (DiagnosticRequest) -> Bool
+    ) -> [[UInt8]] {
         let open = entries.values.filter {
-            $0.request.query.site == site && $0.progress.stage != .answered && $0.expiry > now
+            isIncluded($0.request) && $0.progress.stage != .answered && $0.expiry > now
         }
         let ordered = open.sorted {
             ($0.progress.stage.rawValue, $0.expiry) < ($1.progress.stage.rawValue, $1.expiry)

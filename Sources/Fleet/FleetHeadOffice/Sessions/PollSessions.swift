@@ -34,6 +34,7 @@ final class PollSessions: Sendable {
         let report: NodeReport
         let state: UInt64
         let isRenewable: Bool
+        var isOfClientNode = false
         let end = OneShot<PollResult>()
         var profile: (hash: [UInt8]?, version: Int)
         /// Nil during a poll.
@@ -75,6 +76,7 @@ final class PollSessions: Sendable {
     }
 
     var snapshot: SiteSnapshot { SiteSnapshot(site: site, office: office.value, replicator: replicator) }
+    var clientSessionState: ClientSessionState { ClientSessionState(site: site, replicator: replicator) }
     private var clock: FleetClock { site.environment.value.clock }
 
     /// Starts a session for a report that has just been recorded, in place of the node's last one.
@@ -91,16 +93,33 @@ final class PollSessions: Sendable {
                 for: report, of: signed.node, profileHash: profileHash, resets: resets(of: signed.node)),
             isRenewable: snapshot.version.isRenewable, profile: (profileHash, snapshot.version.profiles),
             ticket: ticket)
-        state.withLock { state in
-            state.sessions[signed.node]?.end.fulfil(.unknown)
-            state.set(session, for: signed.node)
-        }
+        replace(with: session)
         _ = markSeen(neighbors, of: signed.node)
         var offer = PollSession(
             ticket: ticket, state: session.state, configuration: snapshot.version.configuration)
         offer.isRenewable = session.isRenewable
         offer.isReplicated = snapshot.version.isReplicated
         return offer
+    }
+
+    /// Starts a session for a client node's report that has just been recorded.
+    /// - Parameter state: `clientSessionState` from before the reply was composed.
+    func open(for signed: SignedClientReport, state: ClientSessionState) -> PollSession {
+        let ticket = Blake2b.random(PollRequest.ticketLength)
+        var report = signed.report
+        report.rollouts = [:]
+        let session = Session(
+            node: signed.node, report: report, state: state.hash, isRenewable: true, isOfClientNode: true,
+            profile: (nil, 0), ticket: ticket)
+        replace(with: session)
+        return PollSession(ticket: ticket, state: state.hash, configuration: state.configuration)
+    }
+
+    private func replace(with session: Session) {
+        state.withLock { state in
+            state.sessions[session.node]?.end.fulfil(.unknown)
+            state.set(session, for: session.node)
+        }
     }
 
     /// Redeems a ticket. Returns nil if it is not valid.
@@ -116,7 +135,10 @@ final class PollSessions: Sendable {
             return session
         }
         guard let session, let timing = session.timing else { return nil }
-        if await check(session, in: snapshot) {
+        if session.isOfClientNode {
+            if session.state != clientSessionState.hash { session.end.fulfil(.report) }
+            site.clientNodes.table.update { [now = clock.milliseconds] in $0.markSeen(session.node, at: now) }
+        } else if await check(session, in: snapshot) {
             table.update { [now = clock.milliseconds] in $0.markSeen(session.node, at: now) }
             // The neighbors learn from the site's new state that they have to report.
             if !markSeen(session.neighbors, of: session.node), let name = siteRecord(of: session.node)?.name {
@@ -205,6 +227,26 @@ final class PollSessions: Sendable {
         return true
     }
 
+    /// Ends the sessions of client nodes if there is news for them. Each of these nodes then opens a new one.
+    private func checkClientNodes() {
+        // Saves a head office the pass over its sites.
+        guard site.clientNodes.table.value.revision > 0 else { return }
+        let sessions = state.withLock { $0.sessions.values.filter(\.isOfClientNode) }
+        guard !sessions.isEmpty else { return }
+        let current = clientSessionState.hash
+        let rows = site.clientNodes.table.value.rows
+        for session in sessions where session.state != current || rows[session.node] == nil {
+            session.end.fulfil(.report)
+            state.withLock { state in
+                // A valid ticket stays, so that its poll is told to report and does not count as refused.
+                guard let kept = state.sessions[session.node], kept.end === session.end,
+                    kept.ticket == nil || rows[session.node] == nil
+                else { return }
+                state.set(nil, for: session.node)
+            }
+        }
+    }
+
     /// Checks all sessions after each change, until the task is cancelled.
     func run() async {
         var checked: (lists: [String: UInt64], version: SiteSnapshot.Version, count: Int)?
@@ -215,10 +257,11 @@ final class PollSessions: Sendable {
             let (current, start, count) = (snapshot, clock.now, table.value.rows.count)
             let lists = Dictionary(current.rollouts.map { ($0.name, $0.serial) }) { $1 }
             if lists != checked?.lists || current.version != checked?.version || count < checked?.count ?? 0 {
-                for session in state.withLock({ Array($0.sessions.values) }) {
+                for session in state.withLock({ Array($0.sessions.values) }) where !session.isOfClientNode {
                     await check(session, in: current)
                 }
             }
+            checkClientNodes()
             checked = (lists, current.version, count)
             // While thousands of sites enroll, the checks take a fifth of the time at most.
             let pause = max(.milliseconds(500), (clock.now - start) * 4)

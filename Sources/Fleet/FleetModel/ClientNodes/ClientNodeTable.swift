@@ -32,6 +32,8 @@ package struct ClientNodeTable: Sendable {
     package enum Outcome: Sendable { case recorded, replayed, full }
 
     package static let limit = 1024
+    /// How long the report of a client node that is off stays.
+    private static let lifetime = Duration.seconds(90 * 86_400)
     private static let processLimit = 32
 
     package private(set) var rows: [NodeID: Row] = [:]
@@ -66,12 +68,17 @@ package struct ClientNodeTable: Sendable {
     /// Records that a client node's last report still holds.
     package mutating func markSeen(_ node: NodeID, at time: Int64) { rows[node]?.seen = time }
 
+    /// Returns the client nodes that have been off for 90 days.
+    package func expired(now: Int64) -> [NodeID] {
+        rows.filter { .milliseconds(now - $0.value.seen) > Self.lifetime }.map(\.key)
+    }
+
     package mutating func remove(_ node: NodeID) {
         if rows.removeValue(forKey: node) != nil { revision += 1 }
     }
 }
 
-/// The file `fleet/client-nodes` (Sources/ChunkStore/store-format.md).
+/// The file `fleet/client-nodes` (Sources/Gossip/wire-formats.md).
 extension ClientNodeTable {
     private static let magic = Array("edgenode-client-nodes-v1\n".utf8)
 

@@ -29,8 +29,8 @@ package struct SignedClientReport: Sendable, Equatable {
 extension NodeReport {
     private static let lastRunsTag = ReportSections.Tag(10)
 
-    /// In a client node's report: the number of the revision for which each runner's program last succeeded, by the
-    /// rollout's name. A runner that is missing has never succeeded, or did not fit into the report.
+    /// The number of the revision for which each runner's program last succeeded, by the rollout's name. Only a client
+    /// node lists the runners whose entries show that success too. Any other missing runner is unknown.
     package var lastRuns: [String: Int] {
         get { (try? Self.lastRuns(in: sections?[Self.lastRunsTag] ?? [])) ?? [:] }
         set {

@@ -80,6 +80,9 @@ struct UplinkRetries: Sendable {
         switch failure {
         case .unreachable:
             break
+        case .unauthorized where step.view.isClientNode:
+            // The download of the profile follows, and finds the cause.
+            break
         case .unauthorized(let reason):
             problem = Problem(.parentRefusesLogin, subject: parent, ["reason": reason])
         case .forbidden(let reason):

@@ -5,6 +5,7 @@ import FleetModel
 import FleetPack
 import FleetPlan
 import Gossip
+import HTTPFront
 import NodeConfig
 import OCI
 import PeerExchange
@@ -54,20 +55,32 @@ package protocol FleetNode: Sendable {
     /// Where client nodes reach this node, as `host:port`. Nil if it cannot serve any.
     var clientListener: String? { get }
 
+    /// Counts the changes to the profiles of client nodes, and their removals.
+    var clientProfileChanges: Watched<Int> { get }
+
+    /// Returns the profile of the client node that has sent a request.
+    func clientProfile(for request: Request) async throws -> ClientProfile
+    func hasRemoved(clientNode: NodeID) -> Bool
     /// Performs a verified request of the head office. The answer contains no secrets.
     func diagnose(_ query: DiagnosticQuery) async -> DiagnosticAnswer
 }
 
 /// What the fleet needs from one version of the node's configuration.
 package struct FleetEnvironment: Sendable {
+    /// A client node's reports stay on the LAN, and a short interval shows soon that the machine is off.
+    private static let clientNodeInterval = Duration.seconds(10)
+
     package let node: any FleetNode
     package internal(set) var prefetcher: Prefetcher
     package let access: AccessRules
     package let settings: FleetSettings
     /// Whether members may have this node as their parent.
     package let isClusterParent: Bool
+    /// Whether this node follows the site's nodes, even if its enrollment is corrupt.
+    package let isClientNode: Bool
+    let clientEnrollmentID: String?
     let isMetered: Bool
-    let name: String
+    package let name: String
     let site: SiteIdentity
     let policy: any PolicyControl
     let transport: any UpstreamTransport
@@ -92,19 +105,25 @@ package struct FleetEnvironment: Sendable {
     let siteKeys: Set<String>?
     /// Whether this node logs in to a parent as its site.
     let usesSiteLogin: Bool
+    /// Saves the registries and modules that `edgenode clients update` gives to this machine's clients.
+    package var publishClientSettings: @Sendable () async -> Void = {}
 
     package init(
         _ configuration: NodeConfiguration, name: String, node: any FleetNode, prefetcher: Prefetcher,
         access: AccessRules, policy: any PolicyControl, transport: any UpstreamTransport,
         link: (Upstream) -> PackLink
     ) {
-        self.name = name
+        self.name = configuration.clientEnrollment?.name ?? name
         self.node = node
         self.prefetcher = prefetcher
         self.access = access
         self.policy = policy
         self.transport = transport
-        settings = configuration.fleet
+        isClientNode = configuration.mode.isClientNode
+        clientEnrollmentID = configuration.clientEnrollment?.id
+        var fleet = configuration.fleet
+        if isClientNode { fleet.interval = min(fleet.interval, Self.clientNodeInterval) }
+        settings = fleet
         isMetered = configuration.bandwidth.isMetered
         let defaultSite = Self.defaultSite(zone: node.cluster?.gossip.credentials.zone, node: name)
         site = SiteIdentity(
@@ -113,12 +132,7 @@ package struct FleetEnvironment: Sendable {
         packLink = configuration.mode.parents.first?.upstream.map(link)
         usesClusterParents = node.cluster != nil && configuration.mode.parents.contains(.cluster)
         isClusterParent = node.cluster != nil && configuration.cluster.isParent
-        profile = configuration.enrollment.map { enrollment in
-            var view = ProfileView(hash: enrollment.profile.hash, baseHash: enrollment.profile.baseHash)
-            view.isRemoved = enrollment.profile.hasRemoved(enrollment.key)
-            view.lacksRemovedNodes = enrollment.profile.removedNodes == nil
-            return view
-        }
+        profile = Self.profileView(of: configuration)
         settingsView = SettingsView(configuration)
         offeredSettings = configuration.offeredSettings.map(SettingsLayer.digest(of:))
         appliedSettings = SettingsLayer.digest(of: configuration.distributed.layers.profile)
@@ -135,6 +149,15 @@ package struct FleetEnvironment: Sendable {
                 || names.defaultRegistry == .registry($0.host)
         }.map(\.host)
         parentRegistries = names.isComplete ? Set(hosts.filter { $0 != .dockerHub }.map(\.text)) : nil
+    }
+
+    private static func profileView(of configuration: NodeConfiguration) -> ProfileView? {
+        if let hash = configuration.clientProfile?.hash { return ProfileView(hash: hash, baseHash: hash) }
+        guard let enrollment = configuration.enrollment else { return nil }
+        var view = ProfileView(hash: enrollment.profile.hash, baseHash: enrollment.profile.baseHash)
+        view.isRemoved = enrollment.profile.hasRemoved(enrollment.key)
+        view.lacksRemovedNodes = enrollment.profile.removedNodes == nil
+        return view
     }
 
     /// Returns the site of a node that does not name one.

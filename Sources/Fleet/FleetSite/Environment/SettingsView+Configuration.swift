@@ -5,7 +5,7 @@ extension SettingsView {
     init(_ configuration: NodeConfiguration) {
         self.init()
         let distributed = configuration.distributed
-        isEnrolled = configuration.enrollment != nil
+        isEnrolled = configuration.enrollment != nil || configuration.clientEnrollment != nil
         acceptsSettings = configuration.fleet.acceptsSettings
         sendsReports = configuration.fleet.reports
         active = distributed.layers.profile

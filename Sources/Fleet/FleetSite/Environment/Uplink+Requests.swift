@@ -89,6 +89,11 @@ extension Uplink {
         return reply
     }
 
+    func send(_ signed: SignedClientReport, _ environment: FleetEnvironment) async throws -> SyncReply {
+        let query = "report=\(Base64URL.encode(signed.bytes))"
+        return try SyncReply(parsing: try await get(query, limit: 64 << 10, environment))
+    }
+
     /// Returns a signed list to a head office that has lost it. The tunnel to a member cannot carry a request body.
     func upload(_ list: SignedRollout, _ environment: FleetEnvironment) async throws(UpstreamFailure) {
         guard case .parent(let parent) = self else { return }

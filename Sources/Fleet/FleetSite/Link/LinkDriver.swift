@@ -95,7 +95,8 @@ struct LinkDriver {
         view.isMetered = current.isMetered
         view.uplinks = Uplink.all(in: current)
         view.hasParents = !current.parents.isEmpty
-        view.isEnrolled = current.siteKeys != nil
+        view.isEnrolled = current.siteKeys != nil || current.isClientNode
+        view.isClientNode = current.isClientNode
         view.profile = current.profile
         if host.isNotifiedOfRemoval { view.profile?.isRemoved = true }
         view.settings = current.settingsView

@@ -48,10 +48,17 @@ final class Reporter: Sendable {
 
     var isRelay: Bool { !table.value.rows.isEmpty }
 
+    /// Whether an uplink has accepted the last report.
+    var isConnected: Bool { link.status.value.contacts.values.contains(.accepted) }
+
     // MARK: reports
 
     /// The entries of this node's report.
     var entries: [String: NodeReport.Entry] {
+        if let follower = runs.follower {
+            return runs.adding(
+                to: follower.rollouts.value.entries(runners: Set(runs.runs.value.keys)), lists: [:])
+        }
         var entries = agent.progress.value.report(
             on: library.lists.value.values.map { ($0.rollout, $0.signer == key.id) },
             rejections: link.status.value.rejections.mapValues {
@@ -66,13 +73,30 @@ final class Reporter: Sendable {
         health: NodeReport.Health, namesInUse: Set<String>?, clientNodes: ClientListSummary?,
         lacksProfileHash: Bool
     ) -> SignedReport {
+        var report = compose(health: health, namesInUse: namesInUse, lacksProfileHash: lacksProfileHash)
+        report.clientNodes = clientNodes
+        // An entry shows a present success, so an idle site sends no more bytes for it.
+        report.lastRuns = lastRuns.filter { report.rollouts[$0.key]?.progress.run?.state != .succeeded }
+        return SignedReport(report, key: key)
+    }
+
+    func nextClientReport(health: NodeReport.Health) -> SignedClientReport {
+        var report = compose(health: health, namesInUse: nil, lacksProfileHash: false)
+        report.lastRuns = lastRuns
+        return SignedClientReport(report, key: key)
+    }
+
+    private var lastRuns: [String: Int] { runs.runs.value.compactMapValues(\.lastSuccess) }
+
+    private func compose(health: NodeReport.Health, namesInUse: Set<String>?, lacksProfileHash: Bool)
+        -> NodeReport
+    {
         let current = environment.value
         var report = NodeReport(name: current.name, site: current.site, interval: current.settings.interval)
         report.sections = ReportSections()
         report.settings = link.status.value.settings
         report.isIndirect = current.siteKeys != nil && (!current.usesSiteLogin || lacksProfileHash)
         report.health = health
-        report.clientNodes = clientNodes
         report.namesInUse = namesInUse.map { NamesInUse($0) }
         report.origin = origin(current)
         if current.siteKeys != nil { report.clientListener = current.node.clientListener }
@@ -84,7 +108,7 @@ final class Reporter: Sendable {
             report.rollouts = entries
         }
         report.idleRunners = Set(runs.runs.value.keys).subtracting(report.rollouts.keys)
-        return SignedReport(report, key: key)
+        return report
     }
 
     private func origin(_ current: FleetEnvironment) -> ReportOrigin {

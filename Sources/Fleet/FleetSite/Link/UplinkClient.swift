@@ -19,10 +19,18 @@ struct UplinkClient: Sendable {
     func perform(_ operation: UplinkOperation) async -> UplinkResult {
         switch operation {
         case .report(let request):
-            do { return .replied(try await report(request)) } catch { return .failed(UplinkFailure(error)) }
+            do {
+                if let follower = reporter.runs.follower {
+                    return .replied(try await report(following: follower))
+                }
+                return .replied(try await report(request))
+            } catch { return .failed(UplinkFailure(error)) }
         case .returnLists(let names):
             return .listsReturned(failed: await returnLists(names))
         case .fetchLists(let offers):
+            if let follower = reporter.runs.follower {
+                return .listsFetched(await fetchReleases(offers, for: follower))
+            }
             return .listsFetched(await fetchLists(offers))
         case .fetchNames:
             if let parent = uplink.upstream { await host.fetchNames(of: parent, isAnnounced: true) }
@@ -59,6 +67,39 @@ struct UplinkClient: Sendable {
             start: start)
         exchange.clientNodes = clientNodes
         return exchange
+    }
+
+    // MARK: client nodes
+
+    private func report(following follower: ReleaseFollower) async throws -> ReportExchange {
+        let start = reporter.clock.now
+        let signed = reporter.nextClientReport(health: await host.measureHealth())
+        let sender = environment
+        var reply = try await uplink.send(signed, sender)
+        reporter.take(reply, from: uplink)
+        reply.offers = follower.rollouts.update { [offers = reply.offers] in $0.takeOffers(offers) }
+        return ReportExchange(
+            signed.report, reply: reply, namesInUse: nil, settingsDigest: sender.appliedSettings, start: start
+        )
+    }
+
+    private func fetchReleases(_ offers: [String: UInt64], for follower: ReleaseFollower) async
+        -> FetchedLists
+    {
+        var fetched = FetchedLists()
+        for name in offers.keys {
+            do {
+                let bytes = try await uplink.get("rollout=\(name)", limit: SiteRelease.byteLimit, environment)
+                try await follower.record(bytes, of: name)
+                fetched.accepted.append(name)
+            } catch {
+                fetched.failure = UplinkFailure(error)
+                return fetched
+            }
+        }
+        let images = follower.rollouts.value.decisions.values.flatMap { $0.active?.images ?? [] }
+        fetched.rolledOutNames = Set(images.compactMap(\.reference).map(\.repository.registry.text))
+        return fetched
     }
 
     // MARK: lists

@@ -18,19 +18,23 @@ struct NodeReadiness {
     /// Whether the caller may read error messages, which can name any content.
     let showsErrors: Bool
 
-    func readiness(of images: [ImageLookup.Image]) async throws -> Readiness {
+    /// - Parameter isForClientNode: whether a client node asks, which also follows the lists that this node has signed.
+    func readiness(of images: [ImageLookup.Image], isForClientNode: Bool = false) async throws -> Readiness {
+        let lookup = ImageLookup(images) { [prefetcher = environment.prefetcher] image in
+            image.reference.flatMap { try? prefetcher.storedRepository(of: $0) }?.description
+                ?? image.repository
+        }
         let signed = reporter.library.lists.value[name]
+        if isForClientNode, let signed, signed.signer == environment.node.key.id {
+            return readiness(ofPublished: signed.rollout, lookup)
+        }
         let list = signed?.signer == environment.node.key.id ? nil : signed?.rollout
         let installed = records.records.value[name]
-        guard list != nil || installed != nil || receivesRollouts else {
+        guard list != nil || installed != nil || receivesRollouts || isForClientNode else {
             return Readiness(
                 .notEnrolled,
                 "\(environment.name) is not enrolled in a site, so it receives no rollouts; use a site's node, or "
                     + "enroll this one with edgenode join or the chart's joinSecret")
-        }
-        let lookup = ImageLookup(images) { [prefetcher = environment.prefetcher] image in
-            image.reference.flatMap { try? prefetcher.storedRepository(of: $0) }?.description
-                ?? image.repository
         }
         switch lookup.match(list: list, installed: installed, site: environment.site) {
         case .active(let revision): return try await readiness(ofActive: revision)
@@ -45,6 +49,17 @@ struct NodeReadiness {
                 "an operator has rolled these images back on \(environment.name); see edgenode status on that node"
             )
         case .unknown: return unknown(active: installed?.active.revision)
+        }
+    }
+
+    /// The signer of a rollout holds all of its content.
+    private func readiness(ofPublished list: Rollout, _ lookup: ImageLookup) -> Readiness {
+        let offer = reporter.releaseOffer(of: name, clientRevision: 0)
+        switch lookup.match(published: list, active: offer?.active, site: environment.site) {
+        case .active(let revision): return answer(.complete, revision, "complete")
+        case .due(let revision), .deferred(let revision), .untargeted(let revision):
+            return answer(.waiting, revision, "waiting \(offer?.release.obstacle ?? "")")
+        case .superseded, .rolledBack, .unknown: return unknown(active: offer?.active?.revision)
         }
     }
 

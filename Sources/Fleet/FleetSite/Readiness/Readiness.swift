@@ -38,6 +38,8 @@ package struct ReadinessQuery: Sendable {
     let images: [ImageReference]
     /// Whether the site's other nodes that are online count too.
     var includesNeighbors: Bool
+    /// False if a client node asks for a caller that may not pull private images there.
+    var includesPrivate = true
 
     package init(rollout: String, images: [String], includesNeighbors: Bool) throws(CommandFailure) {
         guard !rollout.isEmpty, (1...Self.imageLimit).contains(images.count) else {
@@ -53,9 +55,11 @@ package struct ReadinessQuery: Sendable {
     }
 
     /// The path and query of the request.
-    package var target: String {
-        "\(Self.path)?rollout=\(PercentEncoding.encodeQuery(rollout))"
+    package var target: String { "\(Self.path)?\(fields)" }
+
+    var fields: String {
+        "rollout=\(PercentEncoding.encodeQuery(rollout))"
             + images.map { "&image=\(PercentEncoding.encodeQuery("\($0)"))" }.joined()
-            + (includesNeighbors ? "&all-nodes=true" : "")
+            + (includesNeighbors ? "&all-nodes=true" : "") + (includesPrivate ? "" : "&private=false")
     }
 }

@@ -50,17 +50,24 @@ package struct ReadinessResponder: Responder {
 
     /// The caller must be allowed to read the status, which has the names of the rollouts, and to pull the images.
     private func answerClient(_ request: Request) async throws -> Readiness {
-        let viewer = try await StatusViewer(request, environment.access)
-        let query = try Self.query(of: request)
+        // A client node learns the names of its rollouts without the status.
+        let isFromClientNode = environment.access.clientNode(of: request) != nil
+        let viewer = isFromClientNode ? nil : try await StatusViewer(request, environment.access)
+        var query = try Self.query(of: request)
         var images: [ImageLookup.Image] = []
         for image in query.images {
             let admission = try await environment.access.admit(
                 request, to: .repository(repository(of: image))
             )
             .verdict().get()
-            images.append(wanted(image, includesPrivate: admission.includesPrivate))
+            images.append(wanted(image, includesPrivate: admission.includesPrivate && query.includesPrivate))
         }
-        let own = try await local(query, showsErrors: viewer.seesMessages).readiness(of: images)
+        if environment.isClientNode {
+            query.includesPrivate = images.allSatisfy(\.includesPrivate)
+            return try await askSiteNodes(query)
+        }
+        let own = try await local(query, showsErrors: viewer?.seesMessages == true)
+            .readiness(of: images, isForClientNode: isFromClientNode)
         switch own.state {
         case .complete where query.includesNeighbors:
             let others = await askNeighbors(query).filter { !$0.isReady }
@@ -75,6 +82,22 @@ package struct ReadinessResponder: Responder {
                 own.message
                     + "; private images do not count, because no access rule grants them to this client")
         default: return own
+        }
+    }
+
+    /// A client node stores no revision, so the node from which it pulls has the answer.
+    private func askSiteNodes(_ query: ReadinessQuery) async throws -> Readiness {
+        guard let parent = environment.parents.first else {
+            return Readiness(.notEnrolled, "\(environment.name) has no valid enrollment; see edgenode status")
+        }
+        do {
+            let bytes = try await Uplink.parent(parent).get(
+                query.fields, at: ReadinessQuery.path, limit: 64 << 10, environment)
+            return try JSONLimits().decode(Readiness.self, from: bytes)
+        } catch let refusal as Uplink.Refusal where [.unauthorized, .forbidden].contains(refusal.kind) {
+            return Readiness(.failed, "the site's nodes refuse \(environment.name): \(refusal)")
+        } catch {
+            return Readiness(.waiting, "none of the site's nodes answers; see edgenode status")
         }
     }
 
@@ -106,9 +129,11 @@ package struct ReadinessResponder: Responder {
 
     private static func query(of request: Request) throws -> ReadinessQuery {
         let fields = QueryFields(request.query)
-        return try ReadinessQuery(
+        var query = try ReadinessQuery(
             rollout: fields.values("rollout").first ?? "", images: fields.values("image"),
             includesNeighbors: fields.values("all-nodes").contains("true"))
+        query.includesPrivate = !fields.values("private").contains("false")
+        return query
     }
 
     private func local(_ query: ReadinessQuery, showsErrors: Bool) -> NodeReadiness {

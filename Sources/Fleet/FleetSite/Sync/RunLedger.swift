@@ -10,13 +10,16 @@ package final class RunLedger: Sendable {
     let runs: Watched<[String: RunRecord]>
     private let directory: String
     private let file: MirroredFile<[String: RunRecord]>
-    private let records: SiteRecords
+    let records: SiteRecords
+    /// Nil unless this is a client node, which follows the site's nodes instead of its own records.
+    let follower: ReleaseFollower?
     private let lock = AsyncMutex()
 
     /// Blocks.
-    init(directory: String, records: SiteRecords) {
+    init(directory: String, records: SiteRecords, follower: ReleaseFollower?) {
         self.directory = directory
         self.records = records
+        self.follower = follower
         file = MirroredFile("\(directory)/runs.json", logger: records.logger)
         do { runs = Watched(try file.read() ?? [:]) } catch {
             records.logger.problems.record(
@@ -53,7 +56,10 @@ package final class RunLedger: Sendable {
         }
     }
 
-    func activeRevision(of name: String) -> Rollout? { records.records.value[name]?.active }
+    func activeRevision(of name: String) -> SiteRelease.Revision? {
+        if let follower { return follower.rollouts.value.activeRevision(of: name) }
+        return records.records.value[name].map { SiteRelease.Revision($0.active) }
+    }
 
     /// The status for the active revision; nil without a runner.
     func status(of name: String) -> RunStatus? { runs.value[name]?.status(of: activeRevision(of: name)?.id) }

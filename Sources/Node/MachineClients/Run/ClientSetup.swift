@@ -22,6 +22,9 @@ package struct ClientSetup: Sendable {
         }
     }
 
+    /// It exists only on a machine whose clients are configured.
+    package static let recordsDirectory = SetupRecords.directory
+
     private static let lockTimeout = Duration.seconds(300)
     private static let updateLimit = 10
 

@@ -33,6 +33,18 @@ package struct SetupPublisher {
         } while (try? await Task.sleep(for: pollInterval)) != nil
     }
 
+    /// Writes `setup.json` without waiting for the next poll, which also reports a failure.
+    package static func publishNow(_ configuration: NodeConfiguration) async {
+        let directory = configuration.node.dataDirectory
+        guard !configuration.lacksHeadOfficeNames else { return }
+        try? await StateFile.onThread {
+            let facts = SetupFacts(configuration.clientFacts, of: configuration)
+            guard try SetupResult.read(from: directory) != nil, try SetupFacts.read(from: directory) != facts
+            else { return }
+            try StateFile("\(directory)/\(SetupFacts.fileName)").write(try JSONCoding.encode(facts))
+        }
+    }
+
     private mutating func poll(_ configuration: NodeConfiguration) async throws {
         let directory = dataDirectory
         let state = try await StateFile.onThread {

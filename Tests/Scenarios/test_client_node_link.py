@@ -1,0 +1,248 @@
+"""Releases, settings, logs and upgrades reach client nodes through the site's nodes (docs/client-nodes.md)."""
+
+import json
+import os
+import signal
+import subprocess
+
+from client_nodes import OPEN_TO_CLIENTS, ClientNodeScenario, enrollment, member_in_use, problems
+from cluster import status
+from harness import ROOT, wait_until
+from requirements import LATEST, needs_latest
+from rollouts import fleet, hours, pins, progress
+from runners import start_runner
+from test_release_runner import runs
+from test_site_diagnostics import ask, messages, states
+from upstreams import Image
+
+RELEASED = ROOT / "Tests/Data/releases/client-link"
+HOSTED = '[[registry.hosted]]\nname = "site"\npush = ["anyone"]\n'
+IMAGES = [Image(f"build {number}") for number in range(1, 5)]
+
+
+def rollouts(node):
+    """A node's own progress, by rollout."""
+    return (status(node).get("site") or {}).get("rollouts", {})
+
+
+def setting(node, key):
+    lines = node.command("config", "show").stdout.splitlines()
+    return next(line for line in lines if line.startswith(f"{key} = "))
+
+
+class LinkScenario(ClientNodeScenario):
+    def release(self, build, *options, signer=None, to="*", name="till"):
+        """Pushes a build as site/app:stable, and creates a revision."""
+        signer = signer or self.hq
+        self.expect(signer.push("site/app", "stable", IMAGES[build - 1], getattr(signer, "ci", None)), 201)
+        signer.command("rollout", "create", name, "--from", "site/app:stable", "--to", to, *options)
+
+    def wait(self, node, *options, name="till"):
+        return node.command("rollout", "wait", name, "--timeout", "90s", *options)
+
+    def has_run(self, till, *revisions):
+        """Waits until the program has succeeded for the last of the revisions, and checks that it ran for no other."""
+
+        def is_done():
+            now = rollouts(till).get("till", {})
+            return now.get("active_revision") == revisions[-1] and now.get("run", {}).get("state") == "succeeded"
+
+        wait_until(is_done, f"{till.name} has run revision {revisions[-1]}")
+        self.assertEqual(runs(till), list(revisions))
+
+    def waits(self, till, detail):
+        wait_until(lambda: detail in rollouts(till).get("till", {}).get("detail", ""), f"{till.name} waits {detail}")
+
+    def is_active(self, node, revision):
+        wait_until(lambda: rollouts(node).get("till", {}).get("active_revision") == revision, f"revision {revision} is active")
+
+    def by_use(self, till):
+        """Returns the member that a client node uses, and then the other one."""
+        port = wait_until(lambda: member_in_use(till), f"{till.name} uses a member")
+        return sorted(self.members, key=lambda node: node.port != port)
+
+
+class EnrolledSite(LinkScenario):
+    def test_a_till_follows_releases_and_rollbacks_across_a_failover(self):
+        hq = self.head_office()
+        till = self.till(self.enrolled_site(count=2))
+        start_runner(self, till)
+        self.release(1, to="depot", name="tools")
+        self.release(1)
+        self.has_run(till, 1)
+        image = f"{hq.host}/site/app:stable@{IMAGES[0].digest}"
+        self.assertEqual((till.folder / "runs").read_text(), f"till 1 {image}\n")
+        self.wait(till, "--run")
+        self.wait(till, "--image", image)
+        self.assertEqual((list(rollouts(till)), pins(till)), (["till"], []))
+
+        # The other member misses revision 2, and the link dies before the till has to use it.
+        first, second = self.by_use(till)
+        self.is_active(second, 1)
+        second.stop()
+        self.release(2)
+        self.has_run(till, 1, 2)
+        hq.stop()
+        first.stop()
+        second.start()
+        self.waits(till, "to agree on the active revision")
+        first.start()
+        second.stop()
+        self.wait(till, "--run")
+
+        self.assertIn("follows the site's nodes", till.command("rollout", "rollback", "till", check=False).stderr)
+        first.command("rollout", "rollback", "till")
+        self.has_run(till, 1, 2, 1)
+        (till.folder / "block").touch()
+        (till.folder / "crash").touch()
+        first.command("rollout", "rollback", "till", "--revision", "2")
+        wait_until(lambda: runs(till) == [1, 2, 1, 2], "the program runs")
+        first.stop()
+        (till.folder / "block").unlink()
+        wait_until(lambda: "rollout_failed" in problems(till), "the till has the result")
+        till.stop()
+        for node in hq, first, till:
+            node.start()
+        wait_until(lambda: progress(hq, "shop").get("run", {}).get("exit_status") == 3, "the head office has the result")
+
+        (till.folder / "crash").unlink()
+        hq.command("rollout", "rollback", "till")
+        self.has_run(till, 1, 2, 1, 2, 3)
+        self.wait(hq, "--run")
+
+    def test_settings_and_diagnostics_reach_a_till(self):
+        hq = self.head_office()
+        till = self.till(self.enrolled_site(count=2))
+
+        def logs():
+            result = hq.command("site", "logs", "shop", "--node", "till-1", "--json", check=False)
+            return result.returncode == 0 and json.loads(result.stdout)["nodes"]
+
+        (answer,) = wait_until(logs, "the till answers")
+        self.assertIn(f"serving url=http://127.0.0.1:{till.port}", messages(answer))
+        self.assertNotIn(enrollment(till)["profile"]["login"], json.dumps(answer))
+
+        changes = ["log.level=debug", "store.capacity=500 GiB", "bandwidth.rate=1 kbit/s"]
+        hq.command("site", "config", "shop", *(word for change in changes for word in ("--set", change)))
+        wait_until(lambda: "applied the head office's settings" in till.log, "the till has confirmed the settings")
+        self.assertIn('"debug"', setting(till, "level"))
+        self.assertNotIn("500 GiB", setting(till, "capacity"))
+
+        self.by_use(till)[0].stop()
+        wait_until(logs, "the till answers through the other member")
+        report = hq.command("site", "doctor", "shop", "--node", "till-1", "--offline", check=False).stdout
+        self.assertRegex(report, f"ok +node +.* as process {till.process.pid}\n")
+
+
+class SeedList(LinkScenario):
+    def test_a_till_follows_the_member_that_signs_the_rollouts(self):
+        till = self.till(self.seed_list_site(more=HOSTED + OPEN_TO_CLIENTS))
+        (signer,) = self.members
+        start_runner(self, till)
+        self.release(1, signer=signer)
+        self.has_run(till, 1)
+        self.wait(till, "--image", (till.folder / "runs").read_text().split()[2])
+        self.release(2, "--window", hours(3, 4), signer=signer)
+        self.waits(till, "for the window")
+        self.release(3, "--window", hours(-1, 1), signer=signer)
+        self.has_run(till, 1, 3)
+        signer.command("rollout", "remove", "till")
+        wait_until(lambda: not rollouts(till), "the till has dropped the rollout")
+
+    def test_a_till_learns_only_of_content_that_it_may_pull(self):
+        till = self.till(self.seed_list_site(more=HOSTED))
+        self.release(1, signer=self.members[0], name="tools")
+        self.release(1, signer=self.members[0])
+        start_runner(self, till)
+        self.waits(till, "may not pull")
+        self.assertEqual((list(rollouts(till)), runs(till)), (["till"], []))
+        self.assertIn("rollout_failed", problems(till))
+
+
+class Slow(LinkScenario):
+    def test_a_till_waits_for_canaries_and_windows_and_skips_what_it_missed(self):
+        hq = self.head_office()
+        canary = self.till(self.enrolled_site("pilot"), "pilot-till")
+        till = self.till(self.enrolled_site("shop"))
+        for node in canary, till:
+            start_runner(self, node)
+        self.release(1)
+        self.has_run(till, 1)
+        self.has_run(canary, 1)
+        self.wait(hq, "--run")
+
+        (canary.folder / "crash").touch()
+        self.release(2, "--canary", "pilot")
+        self.assertIn("no database", hq.command("rollout", "wait", "till", "--timeout", "90s", check=False).stderr)
+        self.waits(till, "for the canary sites")
+        (canary.folder / "crash").unlink()
+        self.release(2, "--window", hours(3, 4))
+        self.waits(till, "for the window")
+
+        till.stop()
+        for build in 3, 4:
+            self.release(build)
+            self.is_active(self.members[0], build + 1)
+        till.start()
+        self.has_run(till, 1, 5)
+
+    def test_a_till_that_is_off_fails_no_diagnostic_command(self):
+        hq = self.head_office()
+        till = self.till(self.enrolled_site())
+
+        def state():
+            result = hq.command("site", "alarms", "shop", "--node", "till-1", "--json", check=False)
+            return result.stdout and json.loads(result.stdout)["nodes"][0]["state"]
+
+        wait_until(lambda: state() == "answered", "the till answers")
+        till.stop()
+        for verb in "logs", "alarms":
+            self.assertEqual(states(ask(hq, verb, "shop")), {"shop-1": "answered"})
+        wait_until(lambda: state() == "offline", "the till is off")
+
+    def test_a_release_arrives_after_the_member_in_use_has_frozen(self):
+        self.head_office()
+        till = self.till(self.enrolled_site(count=2))
+        start_runner(self, till)
+        self.release(1)
+        self.has_run(till, 1)
+        self.by_use(till)[0].process.send_signal(signal.SIGSTOP)
+        self.release(2)
+        self.has_run(till, 1, 2)
+
+    def test_a_package_passes_through_a_store_of_64_mib(self):
+        hq = self.head_office()
+        till = self.till(self.enrolled_site(), more='[store]\ncapacity = "64 MiB"\n')
+        tree = hq.folder / "package"
+        (tree / "DEBIAN").mkdir(parents=True)
+        (tree / "program").write_bytes(os.urandom(48 << 20))
+        (tree / "DEBIAN/control").write_text("Package: edgenode\nVersion: 9\nArchitecture: amd64\nMaintainer: m\nEdgenode-Store-Format: 1\nDescription: d\n")
+        script = """dpkg-deb -Znone --build package && openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out upgrade.key
+            openssl pkey -in upgrade.key -pubout -out upgrade.pub"""
+        subprocess.run(script, shell=True, cwd=hq.folder, check=True, capture_output=True)
+        hq.command("package", "publish", "--key", hq.folder / "upgrade.key", "--as", "site/edgenode:9", f"{tree}.deb")
+        hq.command("rollout", "create", "till", "--from", "site/edgenode:9", "--to", "*")
+
+        # These are the calls of packaging/upgrade.sh.
+        words = f"--config {till.folder}/cluster.toml"
+        start_runner(self, till, script=f"""echo till $ROLLOUT_REVISION >>runs && {till.program} package report {words} &&
+            {till.program} package fetch $ROLLOUT_IMAGES --keys {hq.folder}/upgrade.pub --architecture amd64 --output layer {words}""")
+        self.has_run(till, 1)
+        self.assertGreater((till.folder / "layer").stat().st_size, 48 << 20)
+        self.assertIn("reported 0", (till.folder / "runner.log").read_text())
+
+    @needs_latest
+    def test_a_till_uses_the_new_member_beside_one_of_release_0_5_0(self):
+        hq = self.head_office()
+        token = self.enrolled_site()
+        old = self.member("shop-old")
+        old.program = LATEST
+        old.command("join", self.site("token", "shop")["token"])
+        old.start()
+        till = self.till(token)
+        start_runner(self, till)
+        self.release(1)
+        self.has_run(till, 1)
+        self.wait(hq, "--run")
+        self.assertEqual(states(ask(hq, "logs", "shop", "--node", "till-1")), {"till-1": "answered"})
+        self.assertEqual(len(fleet(hq)["sites"][0]["nodes"]), 2)
