@@ -163,6 +163,23 @@ class Upgrade(Fleet):
         self.assert_result("2", "3 did not start .*illegal instruction.*returned to 2")
 
 
+class ClientNode(Fleet):
+    def test_a_till_with_a_small_store_is_upgraded_and_returns_from_a_silent_version(self):
+        self.node.run(f"systemctl disable --now {RUNNER} && edgenode rollout run edgenode --retire")
+        token = wait_until(
+            lambda: self.office.run("edgenode site token shop-oslo --client --json 2>/dev/null || true"), "the head office knows the site"
+        )
+        self.node = self.machine("till", self.shop)
+        self.node.run("""printf '[store]\\ncapacity = "64 MiB"\\n' >/etc/edgenode/conf.d/store.toml""")
+        self.node.run("edgenode join - --no-configure", json.loads(token)["token"])
+        opt_in(self.node, self.key, report_timeout=20)
+        wait_until(lambda: "till" in self.office.run("edgenode site show shop-oslo"), "the head office knows the till")
+        self.roll_out("2")
+        self.assert_result("2")
+        self.roll_out("3", program=SILENT)
+        self.assert_result("2", "3 did not report .*returned to 2")
+
+
 class Faults(Fleet):
     def test_a_silent_canary_stops_the_rollout_and_a_rollback_works(self):
         other = self.join("bergen", self.wan)

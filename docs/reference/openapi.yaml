@@ -126,6 +126,7 @@ paths:
         - {name: rollout, in: query, required: true, description: The rollout's name., schema: {type: string}}
         - {name: image, in: query, required: true, description: An image with its tag or digest. May be repeated., schema: {type: string}}
         - {name: all-nodes, in: query, description: Includes the site's other nodes that are online., schema: {type: boolean}}
+        - {name: private, in: query, description: "With `false`, no private image matches.", schema: {type: boolean}}
       responses:
         "200":
           description: The answer, as `edgenode rollout wait --image --json` prints it.
