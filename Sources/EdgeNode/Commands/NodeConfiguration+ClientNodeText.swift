@@ -14,7 +14,7 @@ extension NodeConfiguration {
             return own + ["\(start) at the head office:", "  sudo edgenode site token \(site) --client"]
         }
         // A list of members has no way to remove a client node.
-        guard mode.cluster.list == nil else { return own }
+        guard mode.cluster.list == nil, !mode.isClientNode else { return own }
         let isMember = ClusterDirectory(DataDirectory(node.dataDirectory)).isJoined
         let creation = isMember ? [] : ["  sudo edgenode cluster init --start"]
         return own + ["\(start) here:"] + creation + ["  sudo edgenode cluster invite --client"]

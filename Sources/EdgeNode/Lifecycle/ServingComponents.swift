@@ -365,8 +365,9 @@ struct ServingComponents: Sendable {
         var common = [sync, claims, platforms] + (identity?.nodeRoutes ?? [])
         common.append(
             Router.Route(
-                .exact(MemberQuery.path), about: "a member's client listener and client nodes",
-                MemberQueryResponder(persistent.clientAuthority, table: fleet.service.site.clientNodes.table))
+                .exact(PeerClientQuery.path), about: "a member's client listener and client nodes",
+                PeerClientQueryResponder(
+                    persistent.clientAuthority, table: fleet.service.site.clientNodes.table))
         )
         common += DiagnosticPeerResponder.memberRoutes(fleet.service)
         common.append(readinessRoute(fleet, isForMembers: true))

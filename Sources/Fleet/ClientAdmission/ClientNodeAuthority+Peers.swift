@@ -8,7 +8,7 @@ extension ClientNodeAuthority {
     /// Keeps the peers' addresses current from the first profile on, until the task is cancelled.
     func followPeers() async {
         guard cluster != nil, (try? await isInUse.wait { $0 }) != nil else { return }
-        await PeriodicTask.run(every: .seconds(1), starting: .afterInterval) { await askPeers() }
+        await PeriodicTask.run(every: .seconds(1)) { await askPeers() }
     }
 
     /// Brings the members and their addresses up to date, which takes a few seconds if a peer hangs.
@@ -26,7 +26,7 @@ extension ClientNodeAuthority {
         let due = state.withLock { $0.peers.due(among: peers, at: .now) }
         guard !due.isEmpty else { return }
         let replies = try? await due.concurrentMap(atOnce: 16) { [network = cluster.network] peer in
-            (peer, await MemberQuery.ask(peer.key, over: network))
+            (peer, await PeerClientQuery.ask(peer.key, over: network))
         }
         let hasChanged = state.withLock { state in
             let before = state.peers.addresses
@@ -70,11 +70,11 @@ extension ClientNodeAuthority {
     /// Returns the client nodes with a name or key prefix that have reported to this node or to a peer that is up.
     package func clientNodes(matching text: String, in table: ClientNodeTable) async -> [ClientProfile.Member]
     {
-        var found = MemberQuery.matches(of: text, in: table)
+        var found = PeerClientQuery.matches(of: text, in: table)
         if let cluster {
             let peers = cluster.gossip.members.filter { $0.state == .alive }.map(\.node)
             let replies = try? await peers.concurrentMap(atOnce: 32) { [network = cluster.network] in
-                await MemberQuery.ask($0, find: text, over: network)?.clientNodes ?? []
+                await PeerClientQuery.ask($0, find: text, over: network)?.clientNodes ?? []
             }
             found += (replies ?? []).joined()
         }

@@ -2,12 +2,14 @@ import Access
 import ClientConfig
 import FleetModel
 import Glibc
+import Gossip
 import HTTPFront
 import NodeConfig
 import Support
 
 extension ClientNodeAuthority {
-    /// Returns the profile of the client node whose login a request carries.
+    /// Returns the profile of the client node whose login a request carries. Client nodes use this to see
+    /// whether a member is up, so it waits for no other node.
     package func profile(for request: Request) async throws(ClientRequestFailure) -> ClientProfile {
         try Self.checkTransport(of: request)
         guard let token = AccessRules.clientNodeToken(of: request) else {
@@ -15,7 +17,7 @@ extension ClientNodeAuthority {
                 status: .unauthorized,
                 description: "the login of a client node is required; run edgenode join with a client token")
         }
-        return try await profile(of: try verify(token).login, request)
+        return try await profile(of: try verify(token).login, request, isFirst: false)
     }
 
     /// Returns the first profile of a client node. Admitting one changes nothing on this node.
@@ -27,7 +29,8 @@ extension ClientNodeAuthority {
         do { login = try standing.rules.admit(join, now: Int64(time(nil))) } catch {
             throw ClientRequestFailure(error, at: standing)
         }
-        var profile = try await profile(of: login, request)
+        await updateMembers()
+        var profile = try await profile(of: login, request, isFirst: true)
         if join.dryRun == true { profile.login = "" }
         return (login, profile)
     }
@@ -39,11 +42,15 @@ extension ClientNodeAuthority {
             description: "the tokens and logins of client nodes are accepted only over TLS")
     }
 
-    private func profile(of login: ClientLogin, _ request: Request) async throws(ClientRequestFailure)
-        -> ClientProfile
+    /// - Parameter isFirst: whether to wait a few seconds for the head office's names, if this node lacks them.
+    private func profile(of login: ClientLogin, _ request: Request, isFirst: Bool)
+        async throws(ClientRequestFailure) -> ClientProfile
     {
-        // The first profile must list the peers too.
-        if !isInUse.update({ exchange(&$0, with: true) }) { await updateMembers() }
+        if !isInUse.value {
+            // The list of members is not kept current before that.
+            await refresh()
+            isInUse.update { $0 = true }
+        }
         let snapshot = state.withLock { $0 }
         let standing = try snapshot.standing.mapError { ClientRequestFailure($0) }.get()
         guard let environment = snapshot.environment, let identity = snapshot.identities.first else {
@@ -51,11 +58,18 @@ extension ClientNodeAuthority {
         }
         let configuration = environment.configuration
         let token = standing.rules.current.seal(login)
+        let provider = try await Self.provider(in: environment, waitsForNames: isFirst)
+        let setup = try await Self.setup(for: request, login: token, from: provider, environment.access)
         var profile = ClientProfile(
             site: standing.site, tag: identity.tag, certificate: identity.authority, login: token,
-            sender: "\(key)", setup: try await Self.setup(for: request, login: token, in: environment))
+            sender: "\(key)", setup: setup)
         profile.labels = configuration.fleet.labels
         profile.timeZone = configuration.siteProfile?.site.timeZone
+        profile.discoveryPort = cluster?.gossip.port
+        let databases = configuration.sumdbs.filter { setup.sumDatabases.map(\.name).contains($0.name) }
+        profile.sumDatabasePatterns = Dictionary(
+            databases.map { ($0.name, $0.patterns.patterns.map(\.text)) }
+        ) { first, _ in first }
         profile.isEnrolledSite = standing.isEnrolled
         profile.signers = Set((configuration.fleet.trustedKeys + standing.signers).map(\.description))
             .sorted()
@@ -75,27 +89,40 @@ extension ClientNodeAuthority {
     private static func locating(_ members: [ClientProfile.Member], at addresses: [String: String])
         -> [ClientProfile.Member]
     {
-        members.map { ClientProfile.Member(key: $0.key, name: $0.name, address: addresses[$0.key]) }
-            .sorted { $0.key < $1.key }
+        let located = members.map { member in
+            (
+                order: (try? NodeID(parsing: member.key))?.bytes ?? [],
+                member: ClientProfile.Member(
+                    key: member.key, name: member.name, address: addresses[member.key])
+            )
+        }
+        return located.sorted { $0.order.lexicographicallyPrecedes($1.order) }.map(\.member)
+    }
+
+    private static func provider(in environment: Environment, waitsForNames: Bool)
+        async throws(ClientRequestFailure) -> ClientSetupProvider
+    {
+        do throws(CommandFailure) {
+            if !waitsForNames { try environment.configuration.checkHeadOfficeNames() }
+            return try await environment.setup.withParentNames()
+        } catch {
+            throw ClientRequestFailure(status: .serviceUnavailable, description: error.message)
+        }
     }
 
     /// Returns the registries and modules that the access rules give to a client node at the request's address.
-    private static func setup(for request: Request, login: String, in environment: Environment)
-        async throws(ClientRequestFailure) -> ClientSetupInfo
-    {
+    private static func setup(
+        for request: Request, login: String, from provider: ClientSetupProvider, _ access: AccessRules
+    ) async throws(ClientRequestFailure) -> ClientSetupInfo {
         var loggedIn = request
         loggedIn.headers["Authorization"] = "Bearer \(login)"
         let scope: AccessScope
-        switch await environment.access.scope(of: loggedIn) {
+        switch await access.scope(of: loggedIn) {
         case .success(let granted): scope = granted
         case .failure(let denial):
             let remedy =
                 "a client node gets what the rules give to its address, \(request.client ?? "unknown")"
             throw ClientRequestFailure(status: denial.status, description: "\(denial.reason); \(remedy)")
-        }
-        let provider: ClientSetupProvider
-        do { provider = try await environment.setup.withParentNames() } catch {
-            throw ClientRequestFailure(status: .serviceUnavailable, description: error.message)
         }
         var setup = provider.metadata(for: scope)
         // A client node needs none of the CAs and addresses that the script installs.

@@ -30,7 +30,9 @@ struct MemberAddresses: Sendable {
     }
 
     /// - Parameter reply: nil if the peer has not answered.
-    mutating func record(_ reply: MemberQuery.Reply?, from peer: Sighting, at now: ContinuousClock.Instant) {
+    mutating func record(
+        _ reply: PeerClientQuery.Reply?, from peer: Sighting, at now: ContinuousClock.Instant
+    ) {
         var entry = Entry(sighting: peer)
         if let earlier = entries[peer.key], earlier.sighting == peer { entry = earlier }
         entry.retry = reply?.address == nil ? now + entry.backoff.next() : nil

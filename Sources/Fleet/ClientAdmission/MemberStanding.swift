@@ -36,6 +36,9 @@ struct MemberStanding: Sendable {
     {
         do throws(Obstacle) {
             if let enrollment = configuration.enrollment { return .success(try MemberStanding(enrollment)) }
+            guard !configuration.mode.isClientNode else {
+                throw Obstacle(reason: "this node is a client node itself; use one of its site's nodes")
+            }
             if let failure = configuration.enrollmentFailure { throw Obstacle(reason: "\(failure)") }
             if configuration.mode.cluster.list != nil {
                 throw Obstacle(

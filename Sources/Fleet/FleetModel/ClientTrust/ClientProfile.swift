@@ -37,7 +37,7 @@ package struct ClientProfile: Codable, Sendable, Equatable {
     package var login: String
     /// The key of the member that has sent this profile.
     package var sender: String
-    /// Sorted by key, including the sender.
+    /// Sorted by the bytes of their keys, including the sender.
     package var members: [Member] = []
     /// The former members, which still have the secret. An address is the last known one, and no member has it now.
     package var removedMembers: [Member] = []

@@ -6,7 +6,7 @@ import Support
 
 /// The questions that members ask each other about client nodes (Sources/Gossip/wire-formats.md, "Client nodes").
 /// A member of release 0.5.0 or earlier answers none of them.
-package enum MemberQuery {
+package enum PeerClientQuery {
     package static let path = "/api/v1/clients/member"
     private static let matchLimit = 16
 
@@ -39,8 +39,8 @@ package enum MemberQuery {
     }
 }
 
-/// Answers a peer's `MemberQuery`.
-package struct MemberQueryResponder: Responder {
+/// Answers a peer's `PeerClientQuery`.
+package struct PeerClientQueryResponder: Responder {
     private let authority: ClientNodeAuthority
     private let table: Watched<ClientNodeTable>
 
@@ -51,9 +51,9 @@ package struct MemberQueryResponder: Responder {
 
     package func respond(to request: Request) -> Answer {
         .later {
-            var reply = MemberQuery.Reply(address: authority.ownAddress)
+            var reply = PeerClientQuery.Reply(address: authority.ownAddress)
             if let text = QueryFields(request.query).values("find").first {
-                reply.clientNodes = MemberQuery.matches(of: text, in: table.value)
+                reply.clientNodes = PeerClientQuery.matches(of: text, in: table.value)
             }
             do { return .json(try JSONCoding.encode(reply)) } catch {
                 return .text(.serviceUnavailable, "\(error)")
