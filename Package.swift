@@ -592,7 +592,9 @@ let testSuites: [Target] = [
             "NodeTestSupport",
             "ServerTesting", "Logging",
         ]),
-    tests("InputLimitsTests", ["Support", "FleetModel", "FleetHeadOffice", "NodeConfig", "NodeTestSupport"]),
+    tests(
+        "InputLimitsTests",
+        ["Support", "Gossip", "FleetModel", "FleetHeadOffice", "NodeConfig", "NodeTestSupport"]),
     tests(
         "WorkloadsTests",
         ["Support", "FeatureSettings", "StatusReport", "Workloads", "ServerTesting", "Problems"]),

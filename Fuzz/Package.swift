@@ -127,7 +127,7 @@ let package = Package(
             name: "NodeConfig", dependencies: ["Support", "CTOMLParser"],
             sources: ["ConfigurationIssue.swift", "TOMLDocument.swift"], swiftSettings: settings),
         .executableTarget(
-            name: "FuzzRequest", dependencies: ["FleetModel", "NodeConfig", "Support"],
+            name: "FuzzRequest", dependencies: ["FleetModel", "Gossip", "NodeConfig", "Support"],
             swiftSettings: settings),
         // Tokens and their keys, signatures and trusted roots, and the vulnerability database.
         .target(name: "Certificates", dependencies: ["Support", "CCipher"], swiftSettings: settings),

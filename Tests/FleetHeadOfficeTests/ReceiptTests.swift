@@ -95,6 +95,26 @@ extension TestOffice {
 }
 
 struct ReceiptTests {
+    @Test func theRemovalOfAClientNodeChangesTheReceiptAndReturnsWithoutApproval() throws {
+        var office = TestOffice()
+        try office.open("oslo")
+        var restored = office
+        let id = try #require(office.index.site(named: "oslo")?.key)
+        let before = try office.receipt("oslo")
+        office.save(office.index.adding(clientToken: "token", expires: 5000, toSite: id, now: office.now))
+        #expect(try office.receipt("oslo") == before)
+        office.save(office.index.removing(clientNode: "key", name: "till-1", fromSite: id, now: office.now))
+        let after = try office.receipt("oslo")
+        #expect(after != before)
+        #expect(office.ignores(after))
+
+        try restored.take(after)
+        try restored.take(before)
+        #expect(restored.waiting.isEmpty)
+        #expect(restored.index.directory.hasRemoved(clientNode: "key", fromSite: "oslo"))
+        #expect(restored.ignores(after))
+    }
+
     @Test(arguments: [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]])
     func removalsWinInAnyOrder(order: [Int]) throws {
         var office = TestOffice()

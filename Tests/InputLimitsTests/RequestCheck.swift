@@ -1,4 +1,5 @@
 import FleetModel
+import Gossip
 import NodeConfig
 import Support
 
@@ -18,6 +19,7 @@ enum RequestCheck {
         var isAccepted = try parsesAsTOML(text)
         _ = try parsesAsTOML(text + deepKey)
         if (try? JSONLimits().decode(JoinRequest.self, from: input)) != nil { isAccepted = true }
+        if try parsesAsClientInput(input) { isAccepted = true }
         guard let draft = try? RolloutDraft(parsing: input) else { return isAccepted }
         guard draft.images.count <= Rollout.imageLimit, draft.files.count <= Rollout.fileLimit,
             max(draft.delivery.targets.count, draft.delivery.canaries.count) <= JSONLimits.entries
@@ -28,6 +30,35 @@ enum RequestCheck {
             _ = rollout.isCanary(SiteIdentity(name: "shop-a", labels: ["ring=first"]))
         }
         _ = draft.canarySeconds(of: rollout)
+        return true
+    }
+
+    /// The input may be a request to join, a profile, the fields of a token, or a grant or login.
+    private static func parsesAsClientInput(_ input: [UInt8]) throws -> Bool {
+        guard let secret = try ClusterSecret(bytes: [UInt8](repeating: 7, count: 32)) else { return false }
+        let authority = ClientAuthority(secret: secret)
+        let rules = ClientAdmissionRules(current: authority, revocations: ClientRevocations())
+        let encoded = Base64URL.encode(input)
+        guard authority.grant(from: encoded) == nil,
+            (try? rules.verify(login: ClientLogin.prefix + encoded)) == nil
+        else { throw Violation(reason: "a grant or login is valid without the secret") }
+        if let request = try? JSONLimits().decode(ClientJoinRequest.self, from: input) {
+            _ = request.signer
+            guard (try? rules.admit(request, now: 0)) == nil else {
+                throw Violation(reason: "a client node is admitted without a token")
+            }
+            return true
+        }
+        if let profile = try? JSONLimits().decode(ClientProfile.self, from: input) {
+            return profile.hash.count == 16
+        }
+        // With a checksum, mutations reach the token's fields.
+        let text = ClientToken.prefix + Base64URL.encode(input + SHA256.hash(input).prefix(4))
+        guard let token = try? ClientToken(parsing: text) else { return false }
+        guard try ClientToken(parsing: token.text) == token else {
+            throw Violation(reason: "a client token changes when it is encoded again")
+        }
+        _ = token.id
         return true
     }
 

@@ -11,7 +11,10 @@ struct RequestCorpusTests {
         return try #require(try StateFile("\(tests)/Corpus/request/\(name)").read())
     }
 
-    @Test(arguments: ["settings", "strings", "nested", "draft", "targets", "join"])
+    @Test(arguments: [
+        "settings", "strings", "nested", "draft", "targets", "join", "client-join", "client-profile",
+        "client-token",
+    ])
     func invariantsHoldForMutations(name: String) throws {
         let original = try corpus(name)
         #expect(try RequestCheck.run(original))

@@ -87,6 +87,9 @@ NODE_ROWS = [
     Row("NodeAdmission.path", "/api/v1/head-office/join", {"POST": "nothing"}, {400}),
     # Only an enrolled node may read this.
     Row("SiteProfile.path", "/api/v1/sites/self", {}, set()),
+    # Only client nodes may use these, and only over TLS.
+    Row("ClientJoinRequest.path", "/api/v1/clients/join", {}, set()),
+    Row("ClientProfile.path", "/api/v1/clients/self", {}, set()),
     Row("DiagnosticRequest.path", "/api/v1/fleet/diagnostics", {}, set()),
     *(Row(f"/api/v1/rollouts/{{name}}/{verb}", f"/api/v1/rollouts/absent/{verb}", {"POST": "administrator"}, {400}) for verb in ("plan", "promote", "rollback")),
     Row("SyncResponder.path", "/api/v1/fleet/sync?rollout=absent", {"GET": "settings"}, {404}),
@@ -129,6 +132,7 @@ NODE_ROWS = [
     Row("CertificateService.path", "/api/v1/tls/certificate", {}, set()),
     Row("ClaimResponder.path", "/api/v1/fleet/claim", {}, set()),
     Row("DiagnosticPeerResponder.path", "/api/v1/fleet/diagnostics/peer", {}, set()),
+    Row("PeerClientQuery.path", "/api/v1/clients/member", {}, set()),
     Row("PlatformResponder.path", "/api/v1/fleet/platforms", {}, set()),
     Row("RotationService.path", "/api/v1/cluster/rotation", {}, set()),
     # Only the control socket has these, for the token in the run file.

@@ -30,6 +30,7 @@ OTHER_PATHS = {
         "fleet/replica", "fleet/sync", "head-office/join", "head-office/tokens", "names", "oidc/keys",
         "fleet/diagnostics", "fleet/diagnostics/peer",
         "oidc/revocations", "sites/join", "sites/self", "tls/certificate",
+        "clients/join", "clients/self", "clients/member",
     )
 }
 ADMIN, MODULE, TILL = token("root"), "corp.example/lib", {"name": "till"}
@@ -133,6 +134,10 @@ class OpenAPIResponses(SiteScenario):
         self.assertEqual(self.api("getSiteSettings", {"label": "region=north"})["settings"], {"log.level": '"info"'})
         [used] = self.api("listSites", {"site": "shop-oslo"})["tokens"]
         self.assertEqual(len(self.api("changeSite", body={"action": "revoke", "name": used["id"]})["joined_nodes"]), 2)
+        [client] = self.api("changeSite", body={"action": "client-token", "name": "depot", "addresses": ["10.0.0.1:4890"]})["tokens"]
+        self.assertEqual(self.api("changeSite", body={"action": "revoke", "name": client["id"], "with_nodes": True})["client_token_site"], "depot")
+        removal = {"action": "remove-client", "name": "depot", "node": "edgenode-ed25519:" + "A" * 43}
+        self.assertEqual(len(self.api("changeSite", body=removal)["removed_client_nodes"]), 1)
         self.api("listSites", {"site": "absent"}, status=400)
         self.api("changeSite", body=b"{}", status=400)
         return shop
@@ -242,6 +247,12 @@ class OpenAPIResponses(SiteScenario):
         control("controlApplyRevocations")
         self.assertTrue(control("controlRunner", body={**TILL, "action": "poll"})["runner"]["changed"])
         self.control(self.hq)("controlRotateKeys", body={"force": False})
+        self.assertEqual(control("controlFindClientNodes", body={"pattern": "till-1"}), {"nodes": []})
+        member = self.machine("member")
+        member.command("cluster", "init")
+        member.start()
+        invitation = self.control(member)("controlCreateClientToken", body={"validSeconds": 60, "addresses": []})
+        self.assertEqual(invitation["addresses"], [f"127.0.0.1:{member.port}"])
 
     def check_removals(self):
         self.api("removeRollout", TILL)

@@ -18,7 +18,7 @@ API = "/api/v1/"
 # They use POST for their input, and change nothing.
 QUERIES = {
     API + "rollouts/{name}/plan",
-    *(ADMIN_PREFIX + name for name in ("doctor", "export", "export-plan", "inventory", "lacking", "peers", "pins", "trials")),
+    *(ADMIN_PREFIX + name for name in ("client-nodes", "doctor", "export", "export-plan", "inventory", "lacking", "peers", "pins", "trials")),
 }
 ROLES = {
     "viewer": {"viewer"},

@@ -877,6 +877,83 @@ paths:
         "500": {$ref: "#/components/responses/ControlFailure"}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/v1/admin/client-token:
+    servers: *control
+    post:
+      operationId: controlCreateClientToken
+      tags: [Control]
+      summary: Create a token for the cluster's client nodes
+      security: [{controlToken: []}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [validSeconds, addresses]
+              properties:
+                validSeconds: {type: integer, description: The lifetime of the token. The maximum is 730 days.}
+                addresses:
+                  type: array
+                  items: {type: string}
+                  description: Up to 8 `host:port` for the token, or none for those of the zone's members.
+      responses:
+        "200":
+          description: The token.
+          content:
+            application/jsonl:
+              schema:
+                type: object
+                required: [token, id, expires, addresses]
+                properties:
+                  token: {type: string, description: The text of the token. It cannot be shown again.}
+                  id: {type: string, description: The ID by which the token is revoked.}
+                  expires: {type: integer, description: "The expiry, in seconds since 1970."}
+                  addresses: {type: array, items: {type: string}, description: The addresses in the token.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "500": {$ref: "#/components/responses/ControlFailure"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /api/v1/admin/client-nodes:
+    servers: *control
+    post:
+      operationId: controlFindClientNodes
+      tags: [Control]
+      summary: Find client nodes at this node and at the peers that are up
+      security: [{controlToken: []}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [pattern]
+              properties:
+                pattern: {type: string, description: "A name, or the start of a key."}
+      responses:
+        "200":
+          description: The client nodes that match and are not removed.
+          content:
+            application/jsonl:
+              schema:
+                type: object
+                required: [nodes]
+                properties:
+                  nodes:
+                    type: array
+                    description: Up to 16 from each member.
+                    items:
+                      type: object
+                      required: [key]
+                      properties:
+                        key: {type: string, description: The public key.}
+                        name: {type: string, description: The name in its last report.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "500": {$ref: "#/components/responses/ControlFailure"}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/admin/certificate:
     servers: *control
     post:
@@ -1741,6 +1818,16 @@ components:
           type: array
           items: {$ref: "#/components/schemas/SiteNode"}
           description: "After a token is revoked: the nodes that joined with it and remain enrolled."
+        client_token_site: {type: string, description: "After a client token is revoked: the name of its site."}
+        removed_client_nodes:
+          type: array
+          description: The client nodes that the change has removed.
+          items:
+            type: object
+            required: [key, name]
+            properties:
+              key: {type: string, description: The public key.}
+              name: {type: string, description: "The name, or `-` for a client node that has not reported."}
         joined_head_office_node: {type: string, description: "After a token of `setup --add-node` is revoked: the key of the node that has joined with it."}
         not_replicated_to:
           type: array
@@ -1867,7 +1954,8 @@ components:
         imaging: {type: boolean, description: Whether the token creates the sites that match its pattern.}
         expires: {type: integer, description: "The expiry, in seconds since 1970."}
         single_use: {type: boolean, description: Whether the token enrolls only one node.}
-        uses: {type: integer, description: The number of times that the token was used.}
+        uses: {type: integer, description: "The number of times that the token was used. It is 0 for a client token, whose uses the head office does not learn."}
+        client: {type: boolean, description: True for a token of client nodes.}
         scope: {type: string, enum: [all, rollouts], description: The scope of the sites that an imaging token creates.}
 
     SiteChange:
@@ -1877,8 +1965,8 @@ components:
       properties:
         action:
           type: string
-          enum: [add, imaging, set, token, replace, remove, adopt, revoke]
-          description: The subcommand of `edgenode site`. `imaging` corresponds to `site add --imaging`.
+          enum: [add, imaging, set, token, replace, remove, adopt, revoke, client-token, remove-client]
+          description: The subcommand of `edgenode site`. `imaging` corresponds to `site add --imaging`, `client-token` to `site token --client`, and `remove-client` to `site remove --client`.
         name: {type: string, description: A site's name; a pattern for `imaging` and `adopt`; a token's ID for `revoke`.}
         node: {type: string, description: "The name or key of the only node to replace or remove, or the key to adopt."}
         labels: {type: array, items: {type: string}, description: Labels to add. Each replaces those with the same key.}
@@ -1901,6 +1989,12 @@ components:
         token_secret: {type: string, description: "The secret of the token, in place of a random one: 32 to 128 printable ASCII characters."}
         if_missing: {type: boolean, description: "For `add` and `imaging`, applies the settings to an existing site or token, and issues no random token."}
         if_exists: {type: boolean, description: "For `remove` and `set`, accepts that something to remove is absent."}
+        addresses:
+          type: array
+          items: {type: string}
+          description: "For `client-token`: up to 8 `host:port` at which client nodes reach the site's nodes, in place of the reported ones."
+        site: {type: string, description: "For `revoke` of a client token: its site, in case the site list has lost the token's record."}
+        with_nodes: {type: boolean, description: "For `revoke` of a client token: also removes the client nodes that have joined with it."}
       examples: [{action: add, name: shop-oslo, labels: [region=north]}]
 
     DiagnosticQuery:
