@@ -5,7 +5,14 @@ import json
 import re
 
 from client_nodes import data_directory, enrollment
-from client_protocol import NODE_REPORT, SELF, SimulatedTill, Token, base64url, unbase64url
+from client_protocol import (
+    NODE_REPORT,
+    SELF,
+    SimulatedTill,
+    Token,
+    base64url,
+    unbase64url,
+)
 from cluster import status
 from harness import wait_until
 from ports import free_port
@@ -82,6 +89,8 @@ class StolenTill(AuthorityScenario):
         neighbor = self.joined(token, member, "till-2")
         self.expect(thief.ask(member, "GET", neighbor.report_path(site)), 403)
         self.expect(thief.ask(member, "GET", thief.report_path(site, NODE_REPORT)), 403, 422)
+        session = {"Authorization": "Bearer " + json.loads(thief.ask(member, "GET", "/v2/token?service=edgenode").body)["token"]}
+        self.expect(thief.ask(member, "GET", thief.report_path(site, NODE_REPORT), headers=session), 403, 422)
         renamed = thief.profile["login"].removeprefix("edgenode_client_")
         forged = "Bearer edgenode_client_" + base64url(neighbor.public.raw + unbase64url(renamed)[32:])
         self.expect(thief.ask(member, "GET", SELF, headers={"Authorization": forged}), 401)

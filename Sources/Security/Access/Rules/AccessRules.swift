@@ -127,7 +127,9 @@ public final class AccessRules: AccessControl {
 
     /// Returns the client node whose login a request carries, unless it was removed.
     package func clientNode(of request: Request) -> (key: NodeID, name: String)? {
-        guard let token = Self.clientNodeToken(of: request) else { return nil }
+        guard let header = request.headers["Authorization"],
+            let token = authenticator.clientNodeToken(in: header)
+        else { return nil }
         return try? authenticator.clientNode(forToken: token, of: request).get()
     }
 

@@ -46,6 +46,15 @@ final class Authenticator: Sendable {
 
     func connect(clientNodes logins: any ClientNodeLogins) { clientNodes.withLock { $0 = logins } }
 
+    /// Returns the login of a client node that a header carries, also inside a session token. It is not verified.
+    func clientNodeToken(in header: String) -> String? {
+        let credential = ClientCredential(parsing: header)
+        guard case .bearer(let token) = credential, token.hasPrefix(SessionTokenIssuer.prefix) else {
+            return credential.clientNodeToken
+        }
+        return logins.open(token, now: Int64(time(nil))).flatMap { clientNodeToken(in: $0) }
+    }
+
     /// Unlike other credentials, the login of a client node is not accepted over plain HTTP from localhost.
     func clientNode(forToken token: String, of request: Request) -> Result<
         (key: NodeID, name: String), AccessDenial
