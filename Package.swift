@@ -384,6 +384,7 @@ let node: [Target] = [
             "Support", "Problems", "CLinux", "Upstream", "OCI", "Routing", "Workloads", "ProxyFront",
             "NodeConfig",
             "NodeEnvironment", "ClientConfig", "ContainerdConfig", "FleetModel", "Logging", "NIOPosix",
+            "AutoTLS", "Certificates", "ClientProxy",
         ], compact),
     library(
         "ContentAdmin",

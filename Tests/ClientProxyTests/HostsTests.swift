@@ -3,7 +3,9 @@ import Testing
 @testable import ClientProxy
 
 @Suite struct HostsEntriesTests {
-    @Test(arguments: ["", "127.0.0.1 localhost", "127.0.0.1 localhost\r\n\n# comment\n", "10.0.0.1 hq # edgenode\n"])
+    @Test(arguments: [
+        "", "127.0.0.1 localhost", "127.0.0.1 localhost\r\n\n# comment\n", "10.0.0.1 hq # edgenode\n",
+    ])
     func removingTheEntriesRestoresTheFile(original: String) {
         let addresses = ["registry.example": ["192.0.2.1", "2001:db8::1"], "hq.example": ["192.0.2.2"]]
         let changed = HostsEntries(parsing: HostsEntries(parsing: Array(original.utf8)).text(with: addresses))
@@ -19,7 +21,8 @@ import Testing
 
 @Suite struct CurrentAddressesTests {
     @Test(arguments: [
-        ("nameserver 192.168.1.1\n", false), ("nameserver 127.0.0.53\n", false), ("#nameserver 127.0.0.1\n", false),
+        ("nameserver 192.168.1.1\n", false), ("nameserver 127.0.0.53\n", false),
+        ("#nameserver 127.0.0.1\n", false),
         ("search example\nnameserver\t127.0.0.1\n", true), ("nameserver ::1", true),
     ])
     func recognizesALocalServer(text: String, isLocal: Bool) {
@@ -27,7 +30,9 @@ import Testing
     }
 
     @Test func onlyAnAnswerOfTheDNSRemovesAnEntry() {
-        func answer(_ reply: String) -> CurrentAddresses.Answer { CurrentAddresses.answer(inReply: Array(reply.utf8)) }
+        func answer(_ reply: String) -> CurrentAddresses.Answer {
+            CurrentAddresses.answer(inReply: Array(reply.utf8))
+        }
         #expect(answer(#"{"error":"io.systemd.Resolve.DNSError","parameters":{"rcode":3}}"#) == .none)
         #expect(answer(#"{"error":"io.systemd.Resolve.DNSError","parameters":{"rcode":2}}"#) == .failed)
         #expect(answer(#"{"error":"io.systemd.Resolve.QueryTimedOut","parameters":{}}"#) == .failed)

@@ -267,7 +267,11 @@ package final class Node: Sendable {
                 group.addTask { await reloader.follow() }
                 group.addTask { await parts.names.run() }
                 group.addTask { await parts.clients.run() }
-                group.addTask { await SetupPublisher.run(logger: logger) { parts.configuration } }
+                group.addTask {
+                    await SetupPublisher.run(
+                        logger: logger, configuration: { parts.configuration },
+                        rolloutRegistries: { parts.rolloutRegistries })
+                }
                 group.addTask { await parts.certificates.run() }
                 group.addTask { await parts.persistent.clientAuthority.run() }
                 group.addTask { await parts.persistent.cluster?.rotation.run() }

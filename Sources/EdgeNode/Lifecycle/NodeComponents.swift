@@ -220,6 +220,9 @@ final class NodeComponents: Sendable {
     }
 
     var clients: ClientMonitor { fleet.clients }
+    var rolloutRegistries: Set<String> {
+        clients.neededRegistries.union(fleet.service.site.followedRegistries)
+    }
     var names: NameLearner { persistent.names }
 
     /// Returns the current content endpoints, or nil if they still use `table` as their inherited

@@ -66,6 +66,13 @@ package final class SiteService: Sendable {
     package func reportNow() { reporter.link.send(.reportRequested) }
 
     package var voucher: ClientNodeVoucher { reporter.voucher }
+    /// On a client node, the registries of the images of the active revisions.
+    package var followedRegistries: Set<String> {
+        let decisions = reporter.runs.follower?.rollouts.value.decisions ?? [:]
+        let images = decisions.values.flatMap { $0.active?.images ?? [] }
+        return Set(images.map { String($0.repository.prefix { $0 != "/" }) })
+    }
+
     package var neighborhood: Neighborhood { reporter.neighborhood }
     package var diagnostics: SiteDiagnostics { reporter.diagnostics }
 

@@ -7,7 +7,7 @@ extension MirrorSettings {
     /// The relay's port for clients. `relay.sh` has the same URL.
     static let relay = UpstreamOrigin(scheme: .https, host: "localhost", port: 4898)
 
-    private static let relayProgram = ScriptFiles.text(of: ["relay-connection.sh"])
+    package static let relayProgram = ScriptFiles.text(of: ["relay-connection.sh"])
 
     /// Whether the script installs a relay on a machine that supports one. The relay needs a certificate for `localhost`,
     /// and a refresh would undo the user's choices.

@@ -222,6 +222,11 @@ package final class ClientMonitor: Sendable {
 
     // MARK: settings
 
+    /// The registries from which clients pull the images of the active revisions.
+    package var neededRegistries: Set<String> {
+        table.withLock { Set($0.revisions.values.flatMap(\.registries)) }
+    }
+
     /// Records the settings that a client has received.
     /// - Parameter nodes: the URLs at which it will look for nodes.
     package func noteSettings(sentTo request: Request, nodes: [String], registries: [String]) {

@@ -6,8 +6,9 @@ import Upstream
 /// name before each pull, even with a proxy, and would otherwise wait for a DNS server behind a dead link
 /// (Sources/Node/client-nodes.md).
 package struct HostsKeeper {
+    package static let stateDirectory = "/var/lib/edgenode-hosts"
     /// The last known addresses, for a start without the link.
-    private static let savedAddresses = StateFile("/var/lib/edgenode-hosts/addresses.json")
+    private static let savedAddresses = StateFile(stateDirectory + "/addresses.json")
     private static let pause = Duration.seconds(5)
     /// dockerd 23 to 27 resolves this name, but nothing pulls from it, so its changing addresses do not matter.
     private static let dockerHub = "docker.io"

@@ -75,5 +75,5 @@ extension UpstreamOrigin {
     }
 
     /// The target of a CONNECT request, which always has a port.
-    var hostAndPort: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+    package var hostAndPort: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }

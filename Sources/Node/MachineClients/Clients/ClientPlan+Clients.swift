@@ -4,6 +4,7 @@ extension ClientPlan {
     /// Plans the settings of the machine's clients, for `configure` and `update`.
     package init(configuring machine: Machine) {
         self.init()
+        ProxySetup(machine: machine).add(to: &self)
         for client in machine.clients {
             do throws(SettingsError) { try add(client, on: machine) } catch { refuse(client, "\(error)") }
         }
@@ -13,6 +14,7 @@ extension ClientPlan {
     /// Plans the removal of all settings.
     package init(restoring machine: Machine) {
         self.init()
+        ProxyRemoval(machine: machine).add(to: &self)
     }
 
     private mutating func add(_ client: MachineClient, on machine: Machine) throws(SettingsError) {

@@ -15,6 +15,7 @@ package struct SetupFacts: Codable, Equatable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case registryNames = "registries"
         case isHubDefault = "hub_is_default"
+        case rolloutRegistries = "rollout_registries"
         case nodePort = "node_port"
         case privateModules = "private_modules"
     }
@@ -27,6 +28,8 @@ package struct SetupFacts: Codable, Equatable, Sendable {
 
     /// The port on which the node serves plain HTTP at 127.0.0.1.
     private var nodePort: UInt16?
+    /// The registries of the active rollouts, which only the running node knows. They only select among `registries`.
+    var rolloutRegistries: [String]?
 
     init() {
         registryNames = []

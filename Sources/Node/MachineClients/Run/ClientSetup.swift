@@ -38,6 +38,7 @@ package struct ClientSetup: Sendable {
         try await withRecords(isDryRun: request.isDryRun) { records in
             let machine = Machine(root, task: .configure, records: records, facts: request.facts)
             machine.dataDirectory = request.dataDirectory
+            machine.facts.rolloutRegistries = records.setup?.facts.rolloutRegistries
             var notes: [String] = []
             if !machine.hasProxySocket {
                 guard let address = request.facts.nodeAddress else {

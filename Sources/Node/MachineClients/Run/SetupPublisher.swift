@@ -24,10 +24,14 @@ package struct SetupPublisher {
     }
 
     /// Runs until the task is cancelled.
-    package static func run(logger: Logger, configuration: @Sendable () -> NodeConfiguration) async {
+    /// - Parameter rolloutRegistries: returns the registries of the active rollouts.
+    package static func run(
+        logger: Logger, configuration: @Sendable () -> NodeConfiguration,
+        rolloutRegistries: @Sendable () -> Set<String>
+    ) async {
         var publisher = SetupPublisher(dataDirectory: configuration().node.dataDirectory, logger: logger)
         repeat {
-            do { try await publisher.poll(configuration()) } catch {
+            do { try await publisher.poll(configuration(), rolloutRegistries) } catch {
                 logger.problems.set(Problem(.localClientsOutdated, ["reason": "\(error)"]), for: source)
             }
         } while (try? await Task.sleep(for: pollInterval)) != nil
@@ -38,14 +42,17 @@ package struct SetupPublisher {
         let directory = configuration.node.dataDirectory
         guard !configuration.lacksHeadOfficeNames else { return }
         try? await StateFile.onThread {
-            let facts = SetupFacts(configuration.clientFacts, of: configuration)
-            guard try SetupResult.read(from: directory) != nil, try SetupFacts.read(from: directory) != facts
-            else { return }
+            let saved = try SetupFacts.read(from: directory)
+            var facts = SetupFacts(configuration.clientFacts, of: configuration)
+            facts.rolloutRegistries = saved?.rolloutRegistries
+            guard try SetupResult.read(from: directory) != nil, saved != facts else { return }
             try StateFile("\(directory)/\(SetupFacts.fileName)").write(try JSONCoding.encode(facts))
         }
     }
 
-    private mutating func poll(_ configuration: NodeConfiguration) async throws {
+    private mutating func poll(_ configuration: NodeConfiguration, _ rolloutRegistries: () -> Set<String>)
+        async throws
+    {
         let directory = dataDirectory
         let state = try await StateFile.onThread {
             try SetupResult.read(from: directory).map {
@@ -61,7 +68,9 @@ package struct SetupPublisher {
         reportedCount = state.current.count
         let isDue = state.all > 0 && ContinuousClock.now - publishedAt >= Self.retryInterval
         if !configuration.lacksHeadOfficeNames {
-            let facts = SetupFacts(configuration.clientFacts, of: configuration)
+            var facts = SetupFacts(configuration.clientFacts, of: configuration)
+            let used = rolloutRegistries().intersection(facts.registries.map(\.text))
+            facts.rolloutRegistries = used.isEmpty ? nil : used.sorted()
             if facts != published || hasRestarted || isDue {
                 try await StateFile("\(directory)/\(SetupFacts.fileName)").save(json: facts)
                 published = facts

@@ -33,18 +33,10 @@ package struct SetupResult: Codable, Equatable, Sendable {
         return entries.filter { $0.until.map(root.stamp) == $0.stamp }.map(\.problem)
     }
 
-    /// The node's user controls the directory, so no link in it is followed. Blocks.
+    /// Blocks.
     func write(to dataDirectory: String) throws {
-        let file = try AtomicFile("\(dataDirectory)/\(Self.fileName)")
-        var directory = stat()
-        var code = try JSONCoding.encode(self).withUnsafeBytes { writeAll($0, to: file.descriptor) }
-        if code == 0, geteuid() == 0, stat(dataDirectory, &directory) == 0 {
-            code = fchown(file.descriptor, directory.st_uid, directory.st_gid) == 0 ? 0 : errno
-        }
-        guard code == 0 else {
-            throw MachineRoot.failure("written", "\(dataDirectory)/\(Self.fileName)", code)
-        }
-        try file.commit()
+        try NodeFile.write(
+            JSONCoding.encode(self), to: "\(dataDirectory)/\(Self.fileName)", in: dataDirectory)
     }
 
     static func remove(from dataDirectory: String) {
