@@ -641,6 +641,7 @@ let testSuites: [Target] = [
     tests("NodeLoggingTests", ["Logging", "NodeLogging", "NodeTestSupport", "PullThrough"]),
     tests("ProblemsTests", ["Problems", "ProblemTestSupport", "Logging"]),
     tests("ClientProxyTests", ["ClientProxy"]),
+    tests("MachineClientsTests", ["MachineClients", "OCI", "Support", "NodeTestSupport"]),
     tests("ContainerdConfigTests", ["ContainerdConfig"]),
     tests(
         "ClientConfigTests",

@@ -74,8 +74,11 @@ struct SetupRecords: Codable, Equatable, Sendable {
     /// Blocks. Empty records leave no file.
     func save(in root: MachineRoot) throws(SettingsError) {
         guard self != SetupRecords() else {
-            try StagedFile.remove(Self.path + ".copy", in: root)
-            return try StagedFile.remove(Self.path, in: root)
+            // A copy without its file would bring the records back.
+            for suffix in [".new", ".copy.new", ".copy", ""] where root.exists(Self.path + suffix) {
+                try StagedFile.remove(Self.path + suffix, in: root)
+            }
+            return
         }
         do { try Self.file(in: root).write(self) } catch {
             let reason = (error as? AtomicFile.Failure)?.reason ?? "\(error)"

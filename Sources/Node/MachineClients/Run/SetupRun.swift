@@ -49,7 +49,7 @@ struct SetupRun {
             }
         }
         report.notes += actions.notes
-        if !report.isDryRun { try finish(plan, actions, saved: saved) }
+        if !report.isDryRun { finish(plan, actions, saved: saved) }
         report.problems += actions.pending.map(\.problem)
         return report
     }
@@ -89,14 +89,20 @@ struct SetupRun {
         report.commands.append(command.summary)
     }
 
-    private mutating func finish(_ plan: ClientPlan, _ actions: DaemonActions, saved: SetupRecords) throws {
+    private mutating func finish(_ plan: ClientPlan, _ actions: DaemonActions, saved: SetupRecords) {
         if machine.task == .restore {
-            if !machine.dataDirectory.isEmpty { SetupResult.remove(from: machine.dataDirectory) }
+            let directory = machine.dataDirectory
+            // Another machine's disk has a data directory of its own.
+            let location = machine.root.exists(directory) ? machine.root.locate(directory) : directory
+            if !directory.isEmpty { SetupResult.remove(from: location) }
             // The files that could not be restored keep their records for the next attempt.
             var remaining = SetupRecords()
             remaining.files = machine.records.files
             remaining.directories = machine.records.directories
-            return try remaining.save(in: machine.root)
+            do { try remaining.save(in: machine.root) } catch {
+                report.notes.append("\(error); run this again to delete it")
+            }
+            return
         }
         if machine.root.isLive { check(plan, waiting: actions.waiting) }
         do {
