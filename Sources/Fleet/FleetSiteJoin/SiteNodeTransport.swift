@@ -69,6 +69,8 @@ package final class SiteNodeTransport: UpstreamTransport {
             }
         }
         let checking = Task {
+            // A long poll is silent by design, and has its own timeout.
+            guard request.longPoll == nil else { return }
             await PeriodicTask.run(after: Self.firstCheck) {
                 if await nodes.isAlive(connection, silentFor: Self.firstCheck) { return Self.checkInterval }
                 result.fulfil(nil)
@@ -109,7 +111,6 @@ private final class SiteNodeBody: UpstreamBody {
         length = response.metadata.length
         self.connection = connection
         self.nodes = nodes
-        // A long poll is silent by design, and has its own timeout.
         guard request.longPoll == nil, request.method != .head else { return }
         let task = Task { [weak self] in
             await PeriodicTask.run(after: Self.checkInterval) {
