@@ -12,6 +12,7 @@ from requirements import needs_root, needs_tools
 GO = (ROOT / ".cache/go/1.27.3").resolve()
 REPOSITORY = "hq.corp.example:4890/site/till"
 MODULE = "corp.example/prices"
+SITE_SCRIPT = "NODE_ADDRESS:4890/client-config | sudo sh"
 PIN = r"sha256//(\S+)"
 
 
@@ -42,7 +43,7 @@ class SiteTutorial(unittest.TestCase):
         self.ci.run("systemctl start docker")
         self.tutorial.run(self.ci.run, "Connect CI", 0, values)
 
-    def open_shop(self, name, node_count):
+    def open_shop(self, name, node_count, has_client_node=False):
         shop = ShopNetwork(self, self.wan)
         shop.values = {"shop-oslo": name}
         output = self.tutorial.run(self.office.run, "Add a site", 0, shop.values)
@@ -51,13 +52,22 @@ class SiteTutorial(unittest.TestCase):
         for node in shop.nodes:
             output = self.tutorial.run(node.run, "Add a site", 1, shop.values)
         shop.values["SITE_PIN"], shop.values["NODE_ADDRESS"] = re.search(rf"{PIN} https://(\S+):4890", output).groups()
-        shop.till = self.machine(f"{name}-till", shop, installs=False)
-        self.configure_till(shop.till, shop)
+        shop.till = self.machine(f"{name}-till", shop, installs=has_client_node)
+        if has_client_node:
+            self.join_till(shop)
+        else:
+            self.configure_till(shop.till, shop)
         return shop
 
     def configure_till(self, till, shop):
         till.run("systemctl start docker && useradd -m cashier")
-        self.tutorial.run(till.run, "Add a site", 2, shop.values)
+        self.tutorial.run(till.run, *self.tutorial.find(SITE_SCRIPT), shop.values)
+
+    def join_till(self, shop):
+        shop.till.run("systemctl start docker && useradd -m cashier")
+        output = self.tutorial.run(self.office.run, "Add a till", 0, shop.values)
+        shop.values["CLIENT_TOKEN"] = re.search(r"edgenode-client-\S+", output)[0]
+        self.tutorial.run(shop.till.run, "Add a till", 1, shop.values)
 
     def release(self, heading, version):
         """Returns the image's ID."""

@@ -10,16 +10,18 @@ from tutorials import Tutorial
 
 class Journey(SiteTutorial):
     def clean_up(self, shop):
-        self.tutorial.run(shop.till.run, "Clean up", 0, shop.values)
-        self.assertNotIn("Proxy", shop.till.run("docker info"))
-        self.tutorial.run(self.ci.run, "Clean up", 1)
-        for machine in self.ci, *shop.nodes, self.office:
-            self.tutorial.run(machine.run, "Clean up", 2)
+        self.tutorial.run(shop.till.run, "Clean up", 0)
+        self.assertNotIn("Proxy", shop.till.run("systemctl restart docker && docker info"))
+        self.tutorial.run(shop.nodes[0].run, "Clean up", 1, shop.values)
+        self.assertNotIn("Proxy", shop.nodes[0].run("docker info"))
+        self.tutorial.run(self.ci.run, "Clean up", 2)
+        for machine in self.ci, shop.till, *shop.nodes, self.office:
+            self.tutorial.run(machine.run, "Clean up", 3)
             machine.run("test ! -e /var/lib/edgenode")
 
     def test_tills_get_a_release_from_their_shop_while_the_link_is_down(self):
         self.set_up_head_office(Tutorial("head-office-and-sites"), build_package(self))
-        oslo, bergen = self.open_shop("shop-oslo", 1), self.open_shop("shop-bergen", 2)
+        oslo, bergen = self.open_shop("shop-oslo", 1, has_client_node=True), self.open_shop("shop-bergen", 2)
         # In Oslo the node's machine is a till too.
         self.configure_till(oslo.nodes[0], oslo)
         for node in bergen.nodes:

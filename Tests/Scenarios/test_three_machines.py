@@ -76,7 +76,7 @@ class EnrolledSite(SiteCache):
             output = self.tutorial.run(node.run, "Add a site", 1, values)
         self.wait_for_members()
         values["SITE_PIN"], values["NODE_ADDRESS"] = re.search(rf"{PIN} https://(\S+):4890", output).groups()
-        self.tutorial.run(self.client.run, "Add a site", 2, values)
+        self.tutorial.run(self.client.run, "Add a till", 2, values)
         self.fill_through_first_node()
 
         self.site.cut_link()

@@ -44,6 +44,10 @@ class Tutorial:
         assert not missing, f"{heading}: the output lacks {missing}"
         return output
 
+    def find(self, text):
+        """Returns the heading and the index of the first block whose commands contain `text`."""
+        return next(key for key, (commands, _) in self.blocks.items() if text in commands)
+
     def run_step(self, shell, heading):
         for key in self.blocks:
             if key[0] == heading:
