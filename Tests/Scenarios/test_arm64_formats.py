@@ -29,6 +29,7 @@ SCENARIOS = {
     "base-offer": ["test_delta_bases.Pulls.test_the_offer_of_a_release_is_understood"],
     "bucket": ["test_bucket.OneNode.test_the_first_layout_opens"],
     "bucket-owners": ["test_bucket_owners.Owners.test_the_first_layout_with_owners_opens"],
+    "client-enrollment": ["test_client_nodes.StoredEnrollment.test_the_released_format_opens_and_survives_damage"],
     "client-names": ["test_site_names.Names.test_released_names_and_certificates_apply"],
     "client-script-2": ["test_attested_images.Site.test_the_stored_version_of_a_script_is_read"],
     "containerd-hosts": ["test_containerd_hosts.Files.test_released_blocks_are_removed"],

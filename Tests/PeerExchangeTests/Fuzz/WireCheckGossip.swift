@@ -7,6 +7,11 @@ extension WireCheck {
 
     /// Whatever a member's datagram holds, the node lives, answers in bounds and makes no member of it.
     func checkDatagram(_ bytes: [UInt8]) throws(WireViolation) {
+        let query = DiscoveryQuery(
+            tag: [1], nonce: [UInt8](repeating: 2, count: DiscoveryQuery.nonceByteCount))
+        try WireViolation.check(
+            DiscoveryQuery(bytes, tags: [[1]]) == nil && query.port(inAnswer: bytes) == nil,
+            "arbitrary bytes pass for a discovery query or its answer")
         var talk = WireTalk()
         try talk.give(.datagram(bytes, from: talk.endpoint))
         var numbers = WireNumbers(bytes)
