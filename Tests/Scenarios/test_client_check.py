@@ -171,7 +171,7 @@ class RealClients(SiteScenario):
         self.assertLess(self.hq.ask("PUT", f"/{module}/@v/v1.0.0.zip", self.hq.ci, module_zip(module)).status, 300)
         self.till.run("rm /usr/sbin/dockerd /usr/bin/podman /etc/containerd/config.toml")
         self.assertIn("set config_path in /etc/containerd/config.toml", self.apply())
-        arguments = self.till.run("curl -fsS \"$(go env GOPROXY)/client-config/go?form=build-args\"").strip()
+        arguments = self.till.run("curl -fsS \"$(go env GOPROXY | cut -d '|' -f 1)/client-config/go?form=build-args\"").strip()
         self.assertIn("--build-arg=GOPROXY=http://10.48.0.1:4890 --build-arg=GONOSUMDB=corp.example ", arguments)
         self.assertEqual(self.shop.command("client-config", "go", "--form", "build-args").stdout.strip(), arguments)
         steps = f'ENV GOROOT=/go GOPATH=/tmp/go HOME=/tmp\nARG GOPROXY\nARG GONOSUMDB\nARG GOSUMDB\nRUN ["/go/go", "mod", "download", "{module}@v1.0.0"]\n'
@@ -180,4 +180,4 @@ class RealClients(SiteScenario):
         self.till.run(f"echo {libraries} | tr : '\\n' >/etc/ld.so.conf.d/zz.conf && ldconfig")
         build = f"{CLIENTS}/usr/bin/buildah --storage-driver vfs bud --isolation chroot"
         self.till.run(f"{build} {arguments} app")
-        self.assertIn("certificate", self.till.run(f"{build} --build-arg GOPROXY=$(go env GOPROXY) app", check=False))
+        self.assertIn("certificate", self.till.run(f"{build} --build-arg GOPROXY=$(go env GOPROXY | cut -d '|' -f 1) app", check=False))

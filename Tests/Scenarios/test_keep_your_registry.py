@@ -38,7 +38,7 @@ class Guide(unittest.TestCase):
         office.run(f"""systemd-run dnsmasq -k --no-resolv --no-hosts --local=/#/ \\
             --host-record=hq.corp.example,{office.address} --host-record={REGISTRY},{ci.address}""")
         for machine in office, ci, node, till:
-            machine.run(f"printf 'nameserver {office.address}\\noptions timeout:1 attempts:1\\n' >/etc/resolv.conf")
+            machine.run(f"echo nameserver {office.address} >/etc/resolv.conf")
         start_registry(ci, ci.address, [REGISTRY], [office, ci], has_login=True)
 
         output = office.run("edgenode setup --name hq.corp.example --site-scope rollouts")
@@ -59,9 +59,10 @@ class Guide(unittest.TestCase):
         till.run(f"systemctl start docker && {client_command(joined)}")
         shop.cut_link()
         node.run("systemctl restart edgenode")
-        self.assertIn(image_id, till.run(f"podman --storage-driver vfs pull {IMAGE}"))
-        self.assertIn(image_id, till.run(f"ctr image pull --snapshotter native --hosts-dir /etc/containerd/certs.d {IMAGE}"))
-        self.assertIn(image_id, till.run(recipe(PAGE, "Pull at a site") + f"docker inspect {IMAGE}"))
+        # A single lookup would take 10 s.
+        self.assertIn(image_id, till.run(f"timeout 9 podman --storage-driver vfs pull {IMAGE}"))
+        self.assertIn(image_id, till.run(f"timeout 9 ctr image pull --snapshotter native --hosts-dir /etc/containerd/certs.d {IMAGE}"))
+        self.assertIn(image_id, till.run("timeout 9 sh -e", recipe(PAGE, "Pull at a site") + f"docker inspect {IMAGE}"))
 
         search = f"grep -rlsF -D skip -e {PASSWORD} -e {ENCODED_LOGIN} /etc /root /run /var/log /var/lib/{{edgenode*,docker,containers}}"
         self.assertEqual([machine.run(search, check=False) for machine in (office, node, till)], ["/etc/edgenode/registry.password\n", "", ""])

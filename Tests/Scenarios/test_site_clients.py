@@ -124,7 +124,8 @@ class Script(SiteScenario):
         apply(f"?url={url}")
         till.run("useradd -m third")
         users = "first", "second", "third", "root"
-        self.assertEqual([settings(user) for user in users], [[url, "own.example"]] + [[url]] * 3)
+        proxies = f"{url}|file:///etc/edgenode-private-modules,"
+        self.assertEqual([settings(user) for user in users], [[proxies + "off", "own.example"]] + [[proxies + "https://proxy.golang.org,direct"]] * 3)
         self.assertEqual(till.run("find /home -mindepth 1 -user root"), "")
         apply("uninstall")
         self.assertEqual([settings(user) for user in users], [["off", "own.example"]] + [["https://proxy.golang.org,direct"]] * 3)

@@ -41,6 +41,8 @@ INVALID_LINES = [
     "registry https a.example b.example",
     "registry https a.example\r",
     "registry https " + "a." * 200 + "example",
+    "offline a.example#",
+    "needed *",
     "node 127.0.0.1",
     "node 0.0.0.0",
     "node 010.0.0.1",
@@ -96,6 +98,10 @@ class Validation(unittest.TestCase):
 
     def test_the_format_with_capabilities_is_accepted(self):
         text = (ROOT / "Tests/Data/releases/client-script-2/refresh").read_text()
+        self.assertEqual(self.validate(text), text.splitlines()[1:-1])
+
+    def test_the_format_with_offline_registries_is_accepted(self):
+        text = (ROOT / "Tests/Data/releases/client-refresh-offline/refresh").read_text()
         self.assertEqual(self.validate(text), text.splitlines()[1:-1])
 
     def test_only_harmless_capabilities_are_accepted(self):
@@ -285,7 +291,7 @@ class AllClients(ShopScenario):
         self.assertIn(self.till.address, own.client_command)
         self.till.run("systemd-run -q --unit other --socket-property ListenStream=127.0.0.1:4898 true")
         self.assertIn("the relay on port 4898 did not work", self.till.run(f"{own.client_command} | sh"))
-        self.assertEqual(self.till.run(f"test ! -e {RELAY} && go env GOPROXY").strip(), f"https://127.0.0.1:4890|https://{self.first.place.address}:4890")
+        self.assertEqual(self.till.run(f"test ! -e {RELAY} && go env GOPROXY").partition("|file:")[0], f"https://127.0.0.1:4890|https://{self.first.place.address}:4890")
         self.till.run("systemctl stop other.socket")
         self.configure_till(own)
         self.assertEqual(self.relay_nodes(), ["127.0.0.1", self.first.place.address])

@@ -34,7 +34,7 @@ class Unattended(unittest.TestCase):
     def boot(self, name, network, files=None, image="systemd-root"):
         """CI's machine, which is attached first, is the DNS server."""
         folder = self.folder()
-        for path, text in {"etc/resolv.conf": f"nameserver {self.wan.prefix}.10\noptions timeout:1\n", **(files or {})}.items():
+        for path, text in {"etc/resolv.conf": f"nameserver {self.wan.prefix}.10\n", **(files or {})}.items():
             (folder / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / path).write_text(text)
         machine = Machine(self, name, image=image, files=folder)

@@ -24,6 +24,7 @@ extension ContainerClientCommand {
         settings.replacesFiles = choice.replace
         settings.fallsBack = !choice.noFallback
         settings.scansNetwork = !choice.noScan
+        settings.writesOnlySettings = choice.settingsOnly
         settings.followsSite = choice.into != nil && choice.nodes.url.isEmpty
         if let root = choice.into {
             try ClientScript(Self.client, settings).run(below: root, json: choice.json)
@@ -97,6 +98,8 @@ struct ContainerClientOptions: ParsableArguments {
     var noFallback = false
     @Flag(help: "With --into at an enrolled site, do not let the refresh scan the network for a node.")
     var noScan = false
+    @Flag(help: "With --into at an enrolled site, install no relay, no refresh and no proxy for dockerd.")
+    var settingsOnly = false
     @Flag(help: "With --into, print as JSON whether anything was changed.") var json = false
     @OptionGroup var nodes: ClientNodeOptions
 

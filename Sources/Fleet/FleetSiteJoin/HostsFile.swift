@@ -6,7 +6,7 @@ package enum HostsFile {
     package static func problem(resolving host: String) -> String? {
         let lines = ((try? TextFile("/etc/hosts").text) ?? "").split(separator: "\n")
         let isMapped = lines.contains {
-            !$0.hasPrefix("#") && $0.contains("# edgenode")
+            !$0.hasPrefix("#") && $0.hasSuffix("# edgenode") && !$0.contains("# from DNS")
                 && $0.split(whereSeparator: \.isWhitespace).contains(host[...])
         }
         return isMapped

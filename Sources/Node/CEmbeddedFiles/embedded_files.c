@@ -6,6 +6,9 @@
 
 // Pairs of a name and a NUL-terminated content.
 static const char *const files[][2] = {
+    {"addresses.sh", (const char[]){
+#embed "scripts/addresses.sh"
+    , 0}},
     {"ask-node.sh", (const char[]){
 #embed "scripts/ask-node.sh"
     , 0}},
@@ -17,6 +20,9 @@ static const char *const files[][2] = {
     , 0}},
     {"detect.sh", (const char[]){
 #embed "scripts/detect.sh"
+    , 0}},
+    {"dns.sh", (const char[]){
+#embed "scripts/dns.sh"
     , 0}},
     {"docker-proxy.sh", (const char[]){
 #embed "scripts/docker-proxy.sh"
@@ -38,6 +44,9 @@ static const char *const files[][2] = {
     , 0}},
     {"go.sh", (const char[]){
 #embed "scripts/go.sh"
+    , 0}},
+    {"guard-modules.awk", (const char[]){
+#embed "scripts/guard-modules.awk"
     , 0}},
     {"hosts.sh", (const char[]){
 #embed "scripts/hosts.sh"
@@ -66,11 +75,11 @@ static const char *const files[][2] = {
     {"merge-yaml.awk", (const char[]){
 #embed "scripts/merge-yaml.awk"
     , 0}},
-    {"preflight.sh", (const char[]){
-#embed "scripts/preflight.sh"
-    , 0}},
     {"no-proxy.awk", (const char[]){
 #embed "scripts/no-proxy.awk"
+    , 0}},
+    {"preflight.sh", (const char[]){
+#embed "scripts/preflight.sh"
     , 0}},
     {"prologue.sh", (const char[]){
 #embed "scripts/prologue.sh"
@@ -98,6 +107,12 @@ static const char *const files[][2] = {
     , 0}},
     {"set-config-path.awk", (const char[]){
 #embed "scripts/set-config-path.awk"
+    , 0}},
+    {"setup.sh", (const char[]){
+#embed "scripts/setup.sh"
+    , 0}},
+    {"signatures.awk", (const char[]){
+#embed "scripts/signatures.awk"
     , 0}},
     {"site-containerd.sh", (const char[]){
 #embed "scripts/site-containerd.sh"

@@ -105,7 +105,9 @@ package struct ClientConfigResponder: Responder {
                 sentTo: request, nodes: metadata.nodes(startingWith: address),
                 registries: metadata.registries.map(\.name).filter { usable?.contains($0[...]) ?? true })
         }
-        let data = RefreshData(metadata, hostName: ProcessInfo.processInfo.hostName, membership: membership)
+        let data = RefreshData(
+            metadata, hostName: ProcessInfo.processInfo.hostName, membership: membership,
+            needed: observer?.neededRegistries ?? [])
         return .text(.ok, data.text, headers: ["Cache-Control": "no-store"])
     }
 
@@ -159,12 +161,11 @@ package struct ClientConfigResponder: Responder {
             metadata, nodes: urls, registries: fields.values("registry"),
             caFile: fields.values("ca").first)
         if let folder = fields.values("hosts-dir").first { try settings.look(in: folder) }
-        guard fields.values("fallback").allSatisfy(["yes", "no"].contains) else {
-            throw CommandFailure(.usage, "fallback must be yes or no")
+        for option in ["fallback", "scan", "settings-only"]
+        where !fields.values(option).allSatisfy(["yes", "no"].contains) {
+            throw CommandFailure(.usage, "\(option) must be yes or no")
         }
-        guard fields.values("scan").allSatisfy(["yes", "no"].contains) else {
-            throw CommandFailure(.usage, "scan must be yes or no")
-        }
+        settings.writesOnlySettings = fields.values("settings-only").contains("yes")
         settings.scansNetwork = !fields.values("scan").contains("no")
         settings.fallsBack = !fields.values("fallback").contains("no")
         // A refresh sends no credentials, so it would remove the registries that only this user is told.

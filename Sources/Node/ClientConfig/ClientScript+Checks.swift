@@ -6,13 +6,15 @@ import Support
 // The first and the last step of a setup script (docs/clients.md).
 
 extension MirrorSettings {
-    /// Returns the commands that end the script unless it can write the clients' files.
+    /// Returns the commands that end the script unless it may and can write the clients' files.
     /// - Parameter client: nil for all installed clients.
     func preflight(for client: ContainerClient?) -> String {
         func require(_ paths: [String]) -> String {
             (["require_writable"] + paths.map { ShellText.argument($0) }).joined(separator: " ") + "\n"
         }
-        let common = authority.map { require([$0.path]) } ?? ""
+        var common = "require_unmanaged\n"
+        if writesOnlySettings { common += "require_no_services\n" }
+        if let authority { common += require([authority.path]) }
         if let client { return common + require(paths(of: client)) }
         let conditional = ContainerClient.allCases.map {
             "! is_installed \($0.rawValue)\(site == nil ? "" : " site") || \(require(paths(of: $0)))"

@@ -30,11 +30,21 @@ extension ClientScript {
     }
 
     /// Returns the call of the shell function that stores the settings for all users.
-    static func configuringAllUsers(_ settings: ClientSettings) -> String {
-        let file = ["GOPROXY", "GONOSUMDB", "GOSUMDB"].map {
-            "\($0)=\(TerminalText.line(settings.value(of: $0)))"
-        }
-        let arguments = [ClientScript(settings, form: .goEnv).text, file.joined(separator: "\n")]
+    /// - Parameter fallsBack: whether go may fetch a module elsewhere if the nodes do not serve it.
+    static func configuringAllUsers(_ settings: ClientSettings, fallsBack: Bool) -> String {
+        // site-go.sh has the same path, and adds each user's earlier proxies after the comma.
+        let guarded = "|file:///etc/edgenode-private-modules,"
+        var fallback = ""
+        if fallsBack { fallback = settings.hasPlainPatterns ? guarded : "|direct" }
+        let standard = fallback == guarded ? ClientSettings.standardProxies : ""
+        let patterns = TerminalText.line(settings.value(of: "GONOSUMDB"))
+        let file = [
+            "GOPROXY=" + TerminalText.line(settings.value(of: "GOPROXY")) + fallback + standard,
+            "GONOSUMDB=" + patterns, "GOSUMDB=" + TerminalText.line(settings.value(of: "GOSUMDB")),
+        ]
+        let arguments = [
+            ClientScript(settings, form: .goEnv).text, file.joined(separator: "\n"), fallback, patterns,
+        ]
         return "configure_go \(arguments.map { ShellText.quoted($0) }.joined(separator: " "))\n"
     }
 }

@@ -68,29 +68,40 @@ package struct ClientScript: Sendable, Equatable {
             }
             lines += "fi\n"
         }
-        if settings.site != nil { lines += Self.configuringAllUsers(go) }
+        if settings.site != nil { lines += Self.configuringAllUsers(go, fallsBack: settings.fallsBack) }
         return lines
     }
 
     /// - Parameter client: nil for every client.
     private init(_ client: ContainerClient?, _ settings: MirrorSettings, files: [String], _ lines: String) {
         let subject = client?.rawValue ?? "every client on this machine"
-        let files = files + ["preflight.sh", "check.sh", "result.sh"]
+        let files = files + ["preflight.sh", "check.sh", "setup.sh", "result.sh"]
         let nodes = settings.nodes.map(\.description)
         let functions = ScriptFiles.text(
             of: files + settings.siteScriptFiles + (settings.authority == nil ? [] : ["system-ca.sh"]))
+        let steps = [
+            functions,
+            Self.function("print_uninstaller", printing: ClientScript(uninstalling: nodes).text) + "\n",
+            settings.preflight(for: client), settings.installingAuthority(around: lines),
+            client == nil || client == .docker ? "name_other_dockers\n" : "", "finish_setup\n",
+            settings.finalCheck,
+        ]
+        let purpose =
+            "Settings for \(subject): images are pulled from \(nodes.joined(separator: ", ")) first."
         self.init(
-            "Settings for \(subject): images are pulled from \(nodes.joined(separator: ", ")) first.",
-            nodes: nodes,
-            replaces: settings.replacesFiles,
-            functions + "\n" + settings.preflight(for: client) + settings.installingAuthority(around: lines)
-                + settings.finalCheck)
+            [purpose] + settings.summary, nodes: nodes, replaces: settings.replacesFiles, steps.joined())
     }
 
-    private init(_ comment: String, nodes: [String], replaces: Bool, _ lines: String) {
+    /// Returns a shell function that prints a program.
+    /// - Parameter text: contains nothing from a request but parsed URLs, so no line of it can end the here-document.
+    static func function(_ name: String, printing text: String) -> String {
+        "\(name)() {\ncat <<'END_OF_PROGRAM'\n\(text)END_OF_PROGRAM\n}"
+    }
+
+    private init(_ comments: [String], nodes: [String], replaces: Bool, _ lines: String) {
         // The braces make the shell read the whole script before it runs any of it.
         text = """
-            \(ShellText.comment(comment)){
+            \(comments.map(ShellText.comment).joined()){
             replace=\(replaces ? "yes" : "''") nodes=\(ShellText.quoted(nodes.joined(separator: " ")))
             \(lines)
             exit $status
@@ -102,7 +113,7 @@ package struct ClientScript: Sendable, Equatable {
     /// Creates a script that undoes the changes of all earlier scripts.
     package init(uninstalling nodes: [String]) {
         self.init(
-            "Removes the client settings of edgenode.", nodes: nodes, replaces: false,
+            ["Removes the client settings of edgenode."], nodes: nodes, replaces: false,
             ScriptFiles.text(of: ["uninstall.sh"]))
     }
 
@@ -119,6 +130,24 @@ extension ClientFile {
 }
 
 extension MirrorSettings {
+    /// What the script installs besides the clients' files, for those who read it before they run it.
+    fileprivate var summary: [String] {
+        var lines: [String] = []
+        if authority != nil { lines.append("It adds the node's CA to the system's CAs.") }
+        if registryAuthority != nil, hasAllRegistries, !writesOnlySettings {
+            lines.append(
+                "Unless docker mirrors all registries, it gives dockerd an HTTPS proxy and restarts it.")
+        }
+        if offersRelay {
+            lines.append(
+                "With systemd, it installs a relay on 127.0.0.1:4898 and :4899, and a refresh that runs as root"
+            )
+            lines.append(
+                "every minute and keeps entries in /etc/hosts. To leave these out, add ?settings-only=yes.")
+        }
+        return lines + ["To undo it, run: sudo sh /var/lib/edgenode-client/uninstall.sh"]
+    }
+
     /// Adds the commands that install the node's built-in CA, to which the clients' files refer,
     /// and that remove its earlier CAs. A machine has one record for the CA of its site, and one for each other URL.
     fileprivate func installingAuthority(around lines: String) -> String {

@@ -23,12 +23,18 @@ package struct ClientSettings: Sendable {
     package private(set) var notes: [String] = []
     /// The nodes' origins, excluding public proxies that are listed as fallbacks.
     package private(set) var own: [UpstreamOrigin]
+    /// Whether each pattern of private modules is a path without wildcards, except for a final `/*`.
+    let hasPlainPatterns: Bool
 
     /// - Parameter bases: the nodes' URLs. The go command tries the next one after any error.
     package init(_ metadata: ClientSetupInfo, nodes bases: [String]) {
         let bases = bases.map { base in String(base.reversed().drop { $0 == "/" }.reversed()) }
         variables.append(("GOPROXY", bases.joined(separator: "|")))
 
+        hasPlainPatterns = metadata.privateModules.allSatisfy { pattern in
+            let path = pattern.utf8.dropLast(pattern.hasSuffix("/*") ? 2 : 0)
+            return !path.contains { "*?[\\:".utf8.contains($0) }
+        }
         let globs = metadata.privateModules.filter { !$0.hasPrefix("re:") }
         for expression in metadata.privateModules where expression.hasPrefix("re:") {
             notes.append(
@@ -89,7 +95,8 @@ package struct ClientSettings: Sendable {
     }
 
     /// go's own values of the variables that the node's settings replace.
-    static let defaults = [("GOPROXY", "https://proxy.golang.org,direct"), ("GOSUMDB", "sum.golang.org")]
+    static let defaults = [("GOPROXY", standardProxies), ("GOSUMDB", "sum.golang.org")]
+    static let standardProxies = "https://proxy.golang.org,direct"
     static let directNote = "go still fetches your other private modules without the node: GONOPROXY="
 
     package func value(of name: String) -> String { variables.first { $0.name == name }?.value ?? "" }

@@ -11,6 +11,9 @@ package protocol ClientSetupObserver: Sendable {
     ///   - registries: the names of the registries that it will pull through them.
     func noteSettings(sentTo request: Request, nodes: [String], registries: [String])
 
+    /// The registries from which clients pull the images of the active rollouts.
+    var neededRegistries: Set<String> { get }
+
     /// A client has received the script that removes its settings.
     func noteUninstall(by request: Request)
 }

@@ -190,7 +190,7 @@ extension MirrorSettings {
                         + " node's registry.default is another registry: set it to \"docker.io\"")
             }
             // With its proxy, dockerd pulls every registry from the nodes.
-            if isApplied, registryAuthority != nil, hasAllRegistries { break }
+            if isApplied, registryAuthority != nil, hasAllRegistries, !writesOnlySettings { break }
             notes.append(
                 "docker before release 28.5, or without its containerd image store, mirrors docker.io only;"
                     + " pull from other registries as \(directNodes[0].authority)/quay.io/...")

@@ -13,7 +13,8 @@ extension MirrorSettings {
     /// and a refresh would undo the user's choices.
     var offersRelay: Bool {
         site != nil && authority != nil && followsSite && hasAllRegistries && fallsBack
-            && hostsFolder == Self.standardHostsFolder && !nodes.contains { $0.host.contains(":") }
+            && !writesOnlySettings && hostsFolder == Self.standardHostsFolder
+            && !nodes.contains { $0.host.contains(":") }
     }
 
     /// Returns the commands that start the relay, set up the clients, and start the refresh timer.
@@ -30,8 +31,8 @@ extension MirrorSettings {
         relayed.nodes = [Self.relay]
         let node = "\(nodes[0].host == "localhost" ? "127.0.0.1" : nodes[0].host):\(nodes[0].port)"
         return """
-            \(Self.function("print_relay", printing: Self.relayProgram))
-            \(Self.function("print_refresh", printing: RefreshScript(relayed).text))
+            \(ClientScript.function("print_relay", printing: Self.relayProgram))
+            \(ClientScript.function("print_refresh", printing: RefreshScript(relayed).text))
             start_relay \(ShellText.argument(node)) \(ShellText.argument(authority.path))
             if [ "$relay_url" ]; then
             \(try commands(relayed))else
@@ -39,10 +40,5 @@ extension MirrorSettings {
             finish_relay\(scansNetwork ? " scan" : "")
 
             """
-    }
-
-    /// - Parameter text: contains nothing from a request, so no line of it can end the here-document.
-    private static func function(_ name: String, printing text: String) -> String {
-        "\(name)() {\ncat <<'END_OF_PROGRAM'\n\(text)END_OF_PROGRAM\n}"
     }
 }

@@ -22,6 +22,7 @@ extension MirrorSettings {
 
     /// Settings for some registries leave dockerd without a proxy, which would apply to all.
     private func dockerCommands(at site: ClientSetupInfo.Site) -> (before: [String], after: [String]) {
+        guard !writesOnlySettings else { return (["use_mirrors_only"], ["reload_docker"]) }
         func list(_ words: [String]) -> String { ShellText.quoted(words.joined(separator: " ")) }
         let names = registries.map(\.name).filter { $0 != .dockerHub }.map(\.text)
         let headOffice = list(redirectableRegistries.map(\.text))

@@ -35,6 +35,8 @@ package struct MirrorSettings: Sendable, Equatable {
     package var followsSite = false
     /// Whether the refresh may scan the network for a node that has a new address.
     package var scansNetwork = true
+    /// Whether the script leaves nothing running: no relay, no refresh, and no proxy for dockerd.
+    package var writesOnlySettings = false
     /// Whether the script replaces other files without asking.
     package var replacesFiles = false
     /// Whether clients ask the registry itself if no node serves an image, also because the policy denies it.

@@ -1,5 +1,6 @@
 import Certificates
 import FleetModel
+import NodeConfig
 import OCI
 import Support
 
@@ -8,10 +9,17 @@ import Support
 package struct RefreshData: Sendable {
     package static let path = ClientSetupInfo.path + "/refresh"
 
+    /// Every node offers these registries, so their presence does not show that the site uses them.
+    private static let rarelyUsed = Set(
+        PublicRegistries.all.filter { $0.upstream.host != .dockerHub }
+            .flatMap { [$0.upstream.host] + $0.upstream.aliases }.map(\.text))
+
     package let text: String
 
-    /// - Parameter hostName: the machine's name, by which a client looks for the node after its address has changed.
-    init(_ metadata: ClientSetupInfo, hostName: String, membership: SiteMembership) {
+    /// - Parameters:
+    ///   - hostName: the machine's name, by which a client looks for the node after its address has changed.
+    ///   - needed: the registries of the active rollouts.
+    init(_ metadata: ClientSetupInfo, hostName: String, membership: SiteMembership, needed: Set<String>) {
         var lines = ["edgenode-refresh 1"]
         if let host = try? RegistryHost(hostName.lowercased()), !host.text.contains(":") {
             lines.append("host \(host.text)")
@@ -25,6 +33,11 @@ package struct RefreshData: Sendable {
         for registry in metadata.registries where !registry.name.hasPrefix("[") {
             lines.append("registry \(registry.server.hasPrefix("http:") ? "http" : "https") \(registry.name)")
         }
+        let names = metadata.registries.map(\.name).filter { !$0.hasPrefix("[") }
+        let ofRollouts = names.filter(needed.contains)
+        let others = names.filter { !needed.contains($0) && !Self.rarelyUsed.contains($0) }
+        lines += ofRollouts.prefix(16).map { "needed \($0)" }
+        lines += (ofRollouts + others).prefix(16).map { "offline \($0)" }
         lines += [
             "server-capabilities " + MirrorSettings.serverCapabilities.joined(separator: ","),
             "node-capabilities " + MirrorSettings.nodeCapabilities.joined(separator: ","),

@@ -53,8 +53,10 @@ check_pull() {
     [ "$code" != 124 ] || cause='no result within 30 s'
     if was_served; then
         [ "$code" != 0 ] || { has_checked=yes && printf '%s\n' "checked: $1 pulls $3 from the node" && return; }
+        ! grep -q 'Source image rejected' "$scratch/output" ||
+            { has_checked=yes && printf '%s\n' "checked: $1 reaches the node for $3, and its policy rejects the unsigned test image" && return; }
         fail_check "$1 reaches the node, but cannot complete a pull ($cause). Fix that error on this machine and run this again"
-    elif [ "$code" = 69 ]; then
+    elif [ "$code" = 69 ] || grep -q 'policy[.]json' "$scratch/output"; then
         unchecked "$1, because $cause"
     elif [ "$code" = 124 ] && [ "$silent" ]; then
         unchecked "$1, because it waits for a node that does not answer ($silent)"
@@ -104,23 +106,29 @@ pull_with_cri() {
     *) echo 'this curl cannot call it' && return 69 ;;
     esac
 }
-# The storage is temporary, and the image has no signature for a policy to accept.
+# The storage is temporary.
 pull_with_containers_tool() {
-    echo '{"default": [{"type": "insecureAcceptAnything"}]}' >"$scratch/policy.json"
     if [ "$tool" = skopeo ]; then
-        timeout 30 skopeo --policy "$scratch/policy.json" copy "docker://$image" "dir:$scratch/image"
+        timeout 30 skopeo copy "docker://$image" "dir:$scratch/image"
     else
         set -- timeout 30 "$tool" --root "$scratch/root" --runroot "$scratch/run" --storage-driver vfs
         # A tool that does not start is like a daemon that is not running: no setting of the script is the cause.
         "$@" images >/dev/null || return 69
-        "$@" pull --signature-policy "$scratch/policy.json" "$image"
+        "$@" pull "$image"
     fi
 }
 pull_with_go() {
     home=~root
+    # The fallback would hide the node's error.
+    proxies=$(cd / && env -i PATH="$PATH" HOME="$home" GOTOOLCHAIN=local go env GOPROXY | sed 's/|file:.*//; s/|direct$//')
     (cd / && timeout 30 env -i PATH="$PATH" HOME="$home" GO111MODULE=on GOTOOLCHAIN=local GOFLAGS=-modcacherw GOCACHE="$scratch/go" \
-        GOMODCACHE="$scratch/modules" GONOSUMDB=edgenode.invalid go list -m "edgenode.invalid/check@v0.0.0-$tag")
+        GOMODCACHE="$scratch/modules" GOPROXY="$proxies" GONOSUMDB=edgenode.invalid go list -m "edgenode.invalid/check@v0.0.0-$tag")
 }
+# Each prints why its client does not pull a registry from the nodes, and fails unless the user's settings prevent it.
+docker_bypass() {
+    [ "${docker_proxy-}" ] && [ "$1" != docker.io ] && [ ! -e "/etc/docker/certs.d/$1/edgenode.crt" ] && is_direct "$1" && direct_reason "$1"
+}
+podman_bypass() { grep -sF "# $1 is not pulled" /etc/containers/registries.conf.d/edgenode.conf | sed 's/^#/for podman,/' | grep .; }
 check_docker_pulls() {
     [ -z "$outdated_dockerd" ] || return 0
     # Any request would start a dockerd that systemd activates on demand.
@@ -130,6 +138,8 @@ check_docker_pulls() {
         unchecked 'docker, because it is not running'
     elif [ "$is_site" ]; then
         for registry in $check_registries; do
+            [ "${only_registries-}" != docker.io ] || [ "$registry" = docker.io ] || continue
+            reason=$(docker_bypass "$registry") && unchecked "$reason" && continue
             check_pull docker pull_with_docker "$registry" 'Restart dockerd when its containers may stop, check its proxy settings'
             case $failed_clients in *docker*) break ;; esac
         done
@@ -157,6 +167,7 @@ check_podman_pulls() {
     for tool in podman skopeo buildah ''; do ! is_present "$tool" || break; done
     [ "$tool" ] || { unchecked 'podman, because it is not installed' && return; }
     for registry in $check_registries; do
+        podman_bypass "$registry" >/dev/null && continue
         # A registry that the machine blocks or redirects has no mirror. At a site, that is a failure.
         [ "$is_site" ] || grep -qs "^location = \".*/$(printf %s "$registry" | tr : .)\"" /etc/containers/registries.conf.d/edgenode.conf || continue
         check_pull "$tool" pull_with_containers_tool "$registry" 'Add the node to the files that override /etc/containers/registries.conf.d/edgenode.conf, or to NO_PROXY if you use a proxy'

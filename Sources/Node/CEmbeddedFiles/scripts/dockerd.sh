@@ -37,7 +37,8 @@ forget_docker_proxy() {
     ! grep -qsF "\"$docker_proxy\"" "$root/etc/docker/daemon.json" ||
         { refuse "remove the proxy $docker_proxy from $root/etc/docker/daemon.json, restart dockerd, and run this again"; return 1; }
     inspect_dockerd
-    [ "$dockerd_proxy" != "$docker_proxy" ] || { can_restart_dockerd && restart_dockerd; } ||
+    # edgenode sets this variable when its own proxy takes over the port.
+    [ "$dockerd_proxy" != "$docker_proxy" ] || [ "${EDGENODE_KEEP_DOCKERD-}" ] || { can_restart_dockerd && restart_dockerd; } ||
         say "note: dockerd uses the proxy $docker_proxy until you restart it, which stops the running containers"
 }
 # Whether dockerd runs with the daemon.json of this run. An interrupted run may have written the file without a reload.

@@ -3,14 +3,16 @@
 # resort for a dockerd without a proxy, such as one before release 23 that no init system starts.
 . ./files.sh
 
-has_hosts() { grep -qs ' # edgenode$' "$root/etc/hosts"; }
-# set_hosts LINES: replaces the marked lines. LINES is empty or ends with a line feed.
+# The lines of addresses.sh have a further comment.
+redirects='^[^#]* # edgenode$'
+has_hosts() { grep -qs "$redirects" "$root/etc/hosts"; }
+# set_hosts LINES [PATTERN]: replaces the lines that lead to the nodes, or those that match. LINES is empty or ends with a line feed.
 set_hosts() {
-    file=$root/etc/hosts
-    [ "$(grep -s ' # edgenode$' "$file")" != "${1%"$nl"}" ] || return 0
+    file=$root/etc/hosts pattern=${2:-$redirects}
+    [ "$(grep -s "$pattern" "$file")" != "${1%"$nl"}" ] || return 0
     # The first entry of a name wins.
-    if text=$([ ! -e "$file" ] || sed '/ # edgenode$/d' "$file") && make_state && write_lines "$file" "$1$text"; then
-        [ "$1" ] || printf '%s\n' "removed the nodes from $file"
+    if text=$([ ! -e "$file" ] || sed "/$pattern/d" "$file") && make_state && write_lines "$file" "$1$text"; then
+        [ "$1" ] || printf '%s\n' "removed the entries of edgenode from $file"
     else
         refuse "cannot write $file; run this as root"
         return 1

@@ -19,7 +19,7 @@ edgenode_bypass() {
 }
 # edgenode_warn NAME CURRENT DEFAULT NEW
 edgenode_warn() {
-    case $(edgenode_get "$@") in "" | "$3" | "$4") ;; *) echo "note: this replaces your existing $1" >&2 ;; esac
+    case $(edgenode_get "$@") in "" | "$3" | "$4" | "$4|"*) ;; *) echo "note: this replaces your existing $1" >&2 ;; esac
 }
 # edgenode_save FORM SERVED: runs before the variables are replaced.
 edgenode_save() {

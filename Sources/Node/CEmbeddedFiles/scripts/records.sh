@@ -78,7 +78,7 @@ release() {
     else
         { rm "$file" && printf '%s\n' "removed $file"; } || { status=73 && return; }
         # An empty directory would hide containerd's _default.
-        case $name in */certs.d/* | /etc/edgenode-ca/*) rmdir "${file%/*}" 2>/dev/null ;; esac
+        case $name in */certs.d/* | */edgenode-ca/*) rmdir "${file%/*}" 2>/dev/null ;; esac
     fi
     rm -f "$state/written$name" "$state/original$name"
 }

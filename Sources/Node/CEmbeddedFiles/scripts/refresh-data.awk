@@ -39,6 +39,7 @@ $1 == "id" { keep(NF == 2 && isID($2), 1) }
 $1 == "removed" { keep(NF == 2 && (isID($2) || isNodeAddress($2)), 32) }
 $1 == "node" { keep(NF == 2 && isNodeAddress($2), 16) }
 $1 == "registry" { keep(NF == 3 && $2 ~ /^https?$/ && isRegistry($3), 256) }
+$1 == "needed" || $1 == "offline" { keep(NF == 2 && isRegistry($2), 16) }
 # Other lists are ignored. A node with "push" would receive the machine's pushes.
 $1 == "server-capabilities" && $2 ~ /^pull,resolve,push(,referrers)?$/ { keep(NF == 2, 1) }
 $1 == "node-capabilities" && $2 ~ /^pull,resolve(,referrers)?$/ { keep(NF == 2, 1) }

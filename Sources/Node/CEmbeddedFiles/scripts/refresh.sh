@@ -6,9 +6,10 @@
 . ./find-nodes.sh
 . ./site-go.sh
 . ./docker-proxy.sh
+. ./addresses.sh
 
-# With a relay, the users' own settings for podman only cause notes, so the refresh does not read them.
-print_users_registries() { :; }
+# The refresh uses the copy that the setup script has made.
+print_users_registries() { cat "$state/users-containers" 2>/dev/null; }
 # fill REGISTRIES SECURE [PLAIN]: prints a template once for each line "SCHEME NAME". PLAIN is the template for http.
 fill() {
     printf '%s\n' "$1" | SECURE=$2 PLAIN=${3-$2} awk -v server="${server_capabilities-}" -v node="${node_capabilities-}" '
@@ -64,6 +65,7 @@ with_go_patterns() {
 # Updates the file for future users, and lists the current ones in $pending_go, below the patterns that their files may have.
 update_go() {
     [ "$patterns" != "$(field go "$applied" | paste -s -d , -)" ] && uses_relay go || return 0
+    [ ! -d "$go_guard" ] || guard_modules "$patterns"
     store "$pending_go" "$earlier_patterns$nl$(go_users)" || refuse "cannot write $pending_go"
     put /etc/skel/.config/go/env "$(with_go_patterns "$(cat "$state/written/etc/skel/.config/go/env")")"
     finish go
@@ -99,6 +101,7 @@ apply_data() {
     nodes=$relay_url
     for entry in $site_nodes $(field uses "$applied"); do nodes="$nodes https://$entry"; done
     docker_settings=$(cat /etc/docker/daemon.json 2>/dev/null)
+    trust_for_builds "$registry_ca"
     update_clients
     update_go
     store_tunnels || refuse "cannot write $relay_dir/tunnels"
@@ -114,17 +117,24 @@ refresh() {
     [ -d "$state" ] || { remove_relay; return; }
     relay_url=https://localhost:4898 relay_proxy=http://127.0.0.1:4899
     result=$(cat "$relay_dir/result" 2>/dev/null) applied=$(cat "$relay_dir/applied" 2>/dev/null)
-    if ! find_nodes; then
+    for unit in edgenode-relay.socket edgenode-relay-proxy.socket; do
+        [ ! -e /etc/systemd/system/$unit ] || systemctl -q start $unit || problem="$unit does not start; see whether another program has its port (ss -ltnp)"
+    done
+    find_nodes
+    has_found=$?
+    ! uses_relay docker || keep_addresses "$(field offline "${data:-$applied}")"
+    if [ $has_found != 0 ]; then
         [ -z "$responding" ] || store "$relay_dir/result" "$problem"
         echo "${problem:-no node of the site answers}; the settings are unchanged" >&2
         return 1
     fi
     store "$relay_dir/nodes" "$site_nodes" || problem="cannot write $relay_dir/nodes"
     # Without new data, the list of nodes may still have changed.
-    [ "$has_data" ] || data=$(printf '%s\n' "$applied" | grep -v '^uses ')
+    [ "$has_data" ] || data=$(printf '%s\n' "$applied" | grep -Ev '^(uses|settings) ')
     patterns=$(field go "$data" | paste -s -d , -) pending_go=$relay_dir/pending-go
     earlier_patterns=$({ field go "$applied" && head -n 1 "$pending_go" 2>/dev/null; } | tr , '\n' | sort -u | paste -s -d , -)
     wanted_state=$data$nl$(printf '%s\n' "$site_nodes" | sed 's/^/uses /')
+    wanted_state="$wanted_state${nl}settings $({ print_signature_settings && direct_registries; } | cksum)"
     if [ "$has_data$applied" ] && [ "$wanted_state" != "$applied" ]; then
         { errors=$(apply_data 2>&1 >&5); } 5>&1 && store "$relay_dir/applied" "$wanted_state" ||
             problem=$(printf '%s\n' "$errors" "cannot write $relay_dir/applied" | grep -v -m 1 -e '^note: ' -e '^$' | cut -c 1-200)
@@ -132,6 +142,7 @@ refresh() {
     fi
     update_go_users
     [ "$problem" ] || problem=$(repeat_failed_check "$site_ca_file")
+    [ "$problem" ] || problem=$(for entry in $(field needed "$data"); do docker_bypass "$entry" || podman_bypass "$entry"; done | head -n 1)
     if [ "${problem:-ok}" != "$result" ]; then
         store "$relay_dir/result" "${problem:-ok}"
         for node in $verified; do ask_node "$node" "$site_ca_file" refresh=yes "${problem:-ok}"; done

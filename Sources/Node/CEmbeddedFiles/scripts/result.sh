@@ -10,7 +10,7 @@ managed_settings() {
 $(cd "$state/written" && find . -type f | sort)
 LIST
     grep '' /dev/null "$@"
-    grep ' # edgenode$' "$root/etc/hosts"
+    grep '^[^#]* # edgenode$' "$root/etc/hosts"
     [ "$root" ] || systemctl is-active edgenode-relay.socket edgenode-relay-proxy.socket edgenode-refresh.timer
 } 2>/dev/null
 print_result() {

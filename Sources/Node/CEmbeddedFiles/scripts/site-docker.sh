@@ -12,12 +12,13 @@ docker_has_mirrors() {
     *) false ;;
     esac
 }
+dockerd_release() { dockerd --version 2>/dev/null | sed 's/^[^0-9]*//; s/[.].*//'; }
 choose_proxy_method() {
     if [ "$root" ]; then
         [ -x "$root/etc/init.d/docker" ] && [ ! -d "$root/usr/lib/systemd/system" ] && echo init || echo systemd
     elif has_docker_unit; then
         echo systemd
-    elif [ "$(dockerd --version 2>/dev/null | sed 's/^[^0-9]*//; s/[.].*//')" -ge 23 ] 2>/dev/null; then
+    elif [ "$(dockerd_release)" -ge 23 ] 2>/dev/null; then
         echo json
     elif [ -x /etc/init.d/docker ]; then
         echo init
@@ -73,12 +74,19 @@ choose_proxy() {
     [ "$(without_registries "$earlier_list" "$1")" = "$(without_registries "$earlier_list" '')" ] ||
         say "note: dockerd no longer uses the entries of its NO_PROXY that match a registry of the site"
     docker_no_proxy=$(without_registries "$direct,$earlier_list" "$1")
+    [ "${relay_proxy-}" ] || docker_no_proxy=$(without_registries "$docker_no_proxy,$(direct_registries | tr '\n' ,)" '')
 }
 install_proxy() {
+    # Before release 25, the builder lists certs.d only when dockerd starts, so it would reject the nodes for a later registry.
+    trust=''
+    if [ -z "$root" ] && [ "$proxy_method" != json ] && [ "$(dockerd_release)" -lt 25 ] 2>/dev/null; then
+        trust=$(earlier_value SSL_CERT_DIR)
+        trust=${nl}SSL_CERT_DIR=$builder_cas:${trust:-/etc/ssl/certs:/etc/pki/tls/certs}
+    fi
     put "$proxy_file" "# The proxy through which dockerd pulls from the site's nodes. Written by edgenode's client script.
 # Method: $proxy_method
 HTTPS_PROXY=$docker_proxy
-NO_PROXY=$docker_no_proxy"
+NO_PROXY=$docker_no_proxy$trust"
     case $proxy_method in
     systemd)
         # The last environment file overrides all other variables of a unit.
@@ -89,7 +97,7 @@ NO_PROXY=$docker_no_proxy"
         [ -e "$file" ] || file=$root/etc/default/docker
         claim
         text=$(sed '/ # edgenode$/d' "$file" 2>/dev/null
-            echo "[ ! -r $proxy_file ] || { . $proxy_file && export HTTPS_PROXY NO_PROXY; } # edgenode")
+            echo "[ ! -r $proxy_file ] || { . $proxy_file && export HTTPS_PROXY NO_PROXY SSL_CERT_DIR; } # edgenode")
         [ "$text" = "$(cat "$file" 2>/dev/null)" ] || { write '' && report 'added the proxy to ' ''; } ;;
     esac
 }
@@ -116,11 +124,18 @@ configure_without_proxy() {
     for registry in $2; do authority "$ca" "/etc/docker/certs.d/$registry/site-ca.crt"; done
     map_head_office "$1" "$2"
 }
+# Takes the place of the proxy in a script that only writes settings.
+# shellcheck disable=SC2034 # ask-node.sh reads $only_registries.
+use_mirrors_only() {
+    inspect_dockerd
+    docker_has_mirrors || only_registries=docker.io
+}
 dockerd_uses_proxy() { [ "$dockerd_proxy $dockerd_no_proxy" = "$docker_proxy $docker_no_proxy" ]; }
 # activate_docker_proxy PORTS HEAD_OFFICE_NAMES [restart]: runs after docker's files are written. The entries that
 # release 0.4.0 made in /etc/hosts stay until dockerd no longer needs them.
 # shellcheck disable=SC2034 # check.sh reads $outdated_dockerd.
 activate_docker_proxy() {
+    trust_for_builds "${registry_ca-}"
     if [ -z "$proxy_method" ] || dockerd_uses_proxy; then
         if [ "$proxy_method" ] || docker_has_mirrors; then set_hosts ''; fi
         reload_docker

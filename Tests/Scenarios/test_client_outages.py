@@ -1,0 +1,134 @@
+"""After the client script, a till still works when the DNS, the relay or the nodes fail (docs/clients.md)."""
+
+import json
+import time
+
+from harness import wait_until
+from internet import Internet
+from requirements import needs_root, needs_tools
+from test_site_relay import RELAY, ShopScenario
+
+COMPANY, LATER = "registry.corp.example", "later.corp.example"
+UNUSED_ADDRESS = "192.168.1.201"
+
+
+def upstreams(*names):
+    return "".join(f'[[registry.upstream]]\nname = "{name}"\n' for name in names)
+
+
+@needs_root
+@needs_tools("systemd-root/.stamp", "go/1.27.3")
+class Outages(ShopScenario):
+    def connect_internet(self):
+        """Gives the till two DNS servers and a search domain, with the resolver's default timeouts."""
+        modules = {f"example.com/{name}@v1.0.0": {"go.mod": f"module example.com/{name}\n"} for name in ("a", "b")}
+        self.internet = Internet(self, self.lan, modules)
+        self.till.run("cat >/etc/resolv.conf", f"nameserver {self.internet.address}\nnameserver 198.51.100.52\nsearch corp.example\n")
+        self.till.run("cat >/usr/local/share/ca-certificates/internet.crt", self.internet.certificate)
+
+    def drop_dns(self):
+        self.till.run("nft 'add table ip dead; add chain ip dead out { type filter hook output priority 0; }; add rule ip dead out ip daddr != 127.0.0.0/8 udp dport 53 drop'")
+
+    def addresses(self, name):
+        return [line.split()[0] for line in self.till.run("cat /etc/hosts").splitlines() if name in line.split()]
+
+    def test_no_pull_waits_for_the_dns_and_a_moved_registry_is_followed(self):
+        self.open_shop("dockerd", "containerd", "podman")
+        self.extend_head_office(upstreams(COMPANY, LATER))
+        self.connect_internet()
+        self.internet.names[COMPANY] = UNUSED_ADDRESS
+        hosts = self.till.run("cat /etc/hosts")
+        self.configure_till(self.first)
+        self.refresh_until(f"grep -q {COMPANY} /etc/hosts")
+        self.assertEqual([self.addresses(name) for name in (COMPANY, LATER, "quay.io")], [[UNUSED_ADDRESS], ["255.255.255.255"], []])
+
+        # The relay reaches the new address before the next refresh, and other programs after it.
+        self.internet.names |= dict.fromkeys((COMPANY, LATER), self.internet.address)
+        self.till.run("systemctl stop edgenode-refresh.path")
+        self.first.stop()
+        self.assertIn("404", self.till.run(f"curl -sk -m 20 -x 127.0.0.1:4899 -o /dev/null -w '%{{http_code}}' https://{COMPANY}/v2/app/manifests/1"))
+        self.refresh(check=False)
+        self.assertEqual([self.addresses(name) for name in (COMPANY, LATER)], [[self.internet.address]] * 2)
+        self.first.start()
+
+        # The timer does not ask again for a while.
+        self.internet.names[COMPANY] = UNUSED_ADDRESS
+        timer = f"TRIGGER_UNIT=edgenode-refresh.timer sh {RELAY}/refresh.sh"
+        self.till.run(timer)
+        self.assertEqual(self.addresses(COMPANY), [self.internet.address])
+        self.till.run(f"touch -d '11 minutes ago' /run/edgenode-refresh.dns && {timer}")
+        self.assertEqual(self.addresses(COMPANY), [UNUSED_ADDRESS])
+
+        self.drop_dns()
+        for step in "true", "systemctl start edgenode-refresh && systemctl restart docker":
+            self.till.run(step)
+            for client, registry in ("docker", COMPANY), ("docker", "docker.io"), ("podman", COMPANY), ("containerd", COMPANY):
+                start = time.monotonic()
+                self.pull(client, registry)
+                self.assertLess(time.monotonic() - start, 5, client)
+        self.assertEqual(self.addresses(COMPANY), [UNUSED_ADDRESS])
+
+        own = f"192.168.1.202 {COMPANY}\n"
+        self.till.run("cat >>/etc/hosts && systemctl start edgenode-refresh", own)
+        self.assertEqual(self.addresses(COMPANY), ["192.168.1.202"])
+        self.first.stop()
+        self.till.run("sh /var/lib/edgenode-client/uninstall.sh")
+        self.assertEqual(self.till.run("cat /etc/hosts; find /etc /var/lib -maxdepth 4 -name '*edgenode*'"), hosts + own)
+
+    def test_sockets_builds_and_own_settings(self):
+        self.open_shop("dockerd", "containerd", "podman")
+        till = self.till
+        policy = {"default": [{"type": "reject"}], "transports": {"docker": {"quay.io": [{"type": "sigstoreSigned", "keyPath": "/dev/null"}]}}}
+        till.run("cat >/etc/containers/policy.json", json.dumps(policy))
+        till.run("mkdir /etc/containers/registries.d && cat >/etc/containers/registries.d/own.yaml", "docker:\n  quay.io:\n    use-sigstore-attachments: true\n")
+        till.run("mkdir -p /run/user/1000 && touch /run/user/1000/docker.sock")
+        output = self.configure_till(self.first)
+        self.assertIn("and its policy rejects the unsigned test image", output)
+        self.assertIn("note: rootless docker (/run/user/1000/docker.sock) is not configured", output)
+        debug = till.run("podman --log-level debug --storage-driver vfs pull quay.io/edgenode--builtin/check:1", check=False)
+        self.assertIn("Looking for sigstore attachments in localhost:4898/quay.io", debug)
+
+        with self.subTest("a build uses a registry that the site has learned since dockerd started"):
+            self.extend_head_office(upstreams(LATER))
+            self.refresh_until(f"test -e /etc/docker/certs.d/{LATER}/edgenode.crt")
+            till.run("mkdir context && cat >context/Dockerfile && DOCKER_BUILDKIT=1 docker build context", f"FROM {LATER}/edgenode--builtin/check:1\n")
+
+        with self.subTest("the refresh follows the machine's own settings"):
+            till.run(f"printf '  {LATER}:\\n    lookaside: https://{LATER}/signatures\\n' >>/etc/containers/registries.d/own.yaml")
+            till.run(f"touch /etc/docker/certs.d/{LATER}/client.cert")
+            self.assertEqual(self.refresh(), "ok")
+            till.run(f"! grep -q 'prefix.*{LATER}' /etc/containers/registries.conf.d/edgenode.conf && ! grep -q {LATER} {RELAY}/tunnels")
+
+        with self.subTest("a stopped socket is started, or else reported"):
+            till.run("systemctl stop edgenode-relay.socket edgenode-relay-proxy.socket")
+            self.assertEqual(self.refresh(), "ok")
+            self.pull("docker")
+            self.pull("containerd")
+            till.run("systemctl stop edgenode-relay-proxy.socket && systemd-run -q --unit other --socket-property ListenStream=127.0.0.1:4899 true")
+            self.refresh(check=False)
+            wait_until(lambda: "edgenode-relay-proxy.socket does not start" in self.first.command("status", check=False).stdout, "the node reports it")
+            till.run("systemctl stop other.socket")
+            self.assertEqual(self.refresh(), "ok")
+
+        with self.subTest("the snap"):
+            till.run("mkdir -p /snap/bin && touch /snap/bin/docker")
+            self.assertRegex(till.run(f"{self.first.client_command} | sh || echo status $?"), r"(?s)the docker snap is not configured.*status 73")
+
+        with self.subTest("only settings"):
+            till.run("rm /snap/bin/docker && sh /var/lib/edgenode-client/uninstall.sh")
+            self.assertIn("checked: docker pulls docker.io", till.run(f"{self.first.client_command}?settings-only=yes | sh"))
+            self.assertEqual(till.run("find /etc/systemd /run/systemd -name '*edgenode*'; docker info --format '{{.HTTPSProxy}}'").strip(), "")
+
+    def test_go_falls_back_except_for_private_modules(self):
+        self.open_shop("go")
+        self.connect_internet()
+        self.configure_till(self.first)
+        self.extend_head_office('[[go.hosted]]\nmodules = ["git.example/Team"]\n')
+        self.refresh_until("go env GONOSUMDB | grep -q git.example")
+
+        for node, name in (self.hq, "a"), (self.first, "b"):
+            node.stop()
+            self.till.run(f"GONOSUMDB=example.com go mod download example.com/{name}@v1.0.0")
+            for module in "corp.example/lib", "git.example/Team/lib":
+                self.assertIn("edgenode-private-modules", self.till.run(f"! go mod download {module}@v1.0.0"))
+        self.assertEqual([path for _, path, _ in self.internet.requests if not path.startswith("/example.com/")], [])
