@@ -8,9 +8,8 @@ import Support
 /// Gives containerd's tools the mirror, and makes its CRI plugin read the same files.
 struct ContainerdSetup {
     static let socket = "/run/containerd/containerd.sock"
-    static let hostsDirectory = "/etc/containerd/certs.d"
     private static let configFile = "/etc/containerd/config.toml"
-    private static let standardDirectories = [hostsDirectory, DockerSetup.certificateDirectory]
+    private static let standardDirectories = [MachineClient.containerdHosts, MachineClient.dockerHosts]
 
     let machine: Machine
 
@@ -25,11 +24,11 @@ struct ContainerdSetup {
         guard !config.isCRIDisabled else { return }
         let listed = config.hostsDirectories.map { "/" + $0.trimmed { $0 == "/" } }
         var checked = mirrored
-        if let first = listed.first, first != Self.hostsDirectory {
+        if let first = listed.first, first != MachineClient.containerdHosts {
             checked = HostsSetup(machine: machine, client: .containerd, directories: listed).add(to: &plan)
         }
         if try needsConfigPath(config, listed: listed) {
-            try setConfigPath(in: config, to: listed.first ?? Self.hostsDirectory, plan: &plan)
+            try setConfigPath(in: config, to: listed.first ?? MachineClient.containerdHosts, plan: &plan)
         }
         plan.checks += checked.prefix(1).map { .init(tool: .cri, client: .containerd, registry: $0) }
     }
@@ -40,8 +39,8 @@ struct ContainerdSetup {
         if config.version < 3, config.overridingFile != nil { return true }
         // Some releases from 2.1 on take the default list for one directory. Others read the user's files in the second.
         guard config.version >= 3, listed == Self.standardDirectories else { return false }
-        for name in try machine.names(in: DockerSetup.certificateDirectory) {
-            guard try machine.names(in: "\(DockerSetup.certificateDirectory)/\(name)").isEmpty else {
+        for name in try machine.names(in: MachineClient.dockerHosts) {
+            guard try machine.names(in: "\(MachineClient.dockerHosts)/\(name)").isEmpty else {
                 return false
             }
         }

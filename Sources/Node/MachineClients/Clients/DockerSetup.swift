@@ -3,7 +3,6 @@ import OCI
 
 /// Gives dockerd the mirror: for every registry if it reads `hosts.toml`, and otherwise for Docker Hub.
 struct DockerSetup {
-    static let certificateDirectory = "/etc/docker/certs.d"
     private static let wellKnown = Set(
         PublicRegistries.all.flatMap { [$0.upstream.host] + $0.upstream.aliases })
 
@@ -13,12 +12,12 @@ struct DockerSetup {
         guard let docker = machine.docker else { return }
         if docker.usesHostsFiles {
             let hosts = HostsSetup(
-                machine: machine, client: .docker, directories: [Self.certificateDirectory])
+                machine: machine, client: .docker, directories: [MachineClient.dockerHosts])
             return Self.addChecks(of: hosts.add(to: &plan), to: &plan)
         }
         // Docker's proxy has written the certificates of the other registries into the plan.
         let proxied = machine.facts.registries.filter { registry in
-            plan.files.contains { $0.path.hasPrefix("\(Self.certificateDirectory)/\(registry)/") }
+            plan.files.contains { $0.path.hasPrefix("\(MachineClient.dockerHosts)/\(registry)/") }
         }
         Self.addChecks(of: proxied.filter { $0 != .dockerHub }, to: &plan)
         guard machine.facts.registries.contains(.dockerHub) else { return }

@@ -111,7 +111,7 @@ struct PodmanSetup {
         }
         var names =
             try machine.names(in: Self.systemDirectory + "/certs.d")
-            + machine.names(in: DockerSetup.certificateDirectory)
+            + machine.names(in: MachineClient.dockerHosts)
         names += machine.facts.registries.map(\.text)
         for account in machine.accounts {
             let files = [

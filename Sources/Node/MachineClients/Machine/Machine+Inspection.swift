@@ -34,7 +34,9 @@ extension Machine {
         }
         if root.isLive {
             let caller = getenv("SUDO_USER").map { [String(cString: $0)] } ?? []
-            let names = (caller + root.names(in: "/home")).filter { name in
+            let administrator = Account(name: "root", user: 0, group: 0, home: "/home")
+            let homes = (try? names(in: administrator.home, as: administrator)) ?? []
+            let names = (caller + homes).filter { name in
                 !found.contains { $0.name == name }
             }
             found += names.compactMap(Self.account)

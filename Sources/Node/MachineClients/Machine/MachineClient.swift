@@ -9,6 +9,10 @@ package enum MachineClient: String, Codable, CaseIterable, Sendable {
     case rke2
     case go
 
+    /// These have a directory for each registry, with its certificates and its `hosts.toml`.
+    static let dockerHosts = "/etc/docker/certs.d"
+    static let containerdHosts = "/etc/containerd/certs.d"
+
     /// The client is installed if one of these programs is.
     var programs: [String] {
         switch self {

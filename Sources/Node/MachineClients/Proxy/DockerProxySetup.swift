@@ -9,7 +9,6 @@ import Upstream
 struct DockerProxySetup {
     static let dropIn = "/etc/systemd/system/docker.service.d/zz-edgenode-clients.conf"
     static let environmentFile = ProxySettings.directory + "/docker.env"
-    static let certificatesDirectory = "/etc/docker/certs.d"
     private static let authorityDirectory = ProxySettings.directory + "/ca"
     private static let authorityName = "edgenode.crt"
     private static let systemAuthorities = "/etc/ssl/certs/ca-certificates.crt"
@@ -91,7 +90,7 @@ struct DockerProxySetup {
         for registry in machine.facts.registries where registry != .dockerHub {
             if insecureRegistries.contains(registry.text) {
                 skipped.append((registry, "it is among dockerd's insecure registries"))
-            } else if try !machine.files(in: "\(Self.certificatesDirectory)/\(registry)", suffix: ".cert")
+            } else if try !machine.files(in: "\(MachineClient.dockerHosts)/\(registry)", suffix: ".cert")
                 .isEmpty
             {
                 skipped.append((registry, "docker has a client certificate for it"))
@@ -160,7 +159,7 @@ struct DockerProxySetup {
         let common = Set(certificates(in: paths)).subtracting(system).sorted()
         var authorities: [String: String] = [:]
         for registry in tunnels {
-            let own = try machine.files(in: "\(Self.certificatesDirectory)/\(registry)", suffix: ".crt")
+            let own = try machine.files(in: "\(MachineClient.dockerHosts)/\(registry)", suffix: ".crt")
             let text = (certificates(in: own) + common).joined()
             if !text.isEmpty { authorities[registry.text] = text }
         }
@@ -172,7 +171,7 @@ struct DockerProxySetup {
     /// dockerd reads a registry's directory for each pull, so a new CA needs no restart. Its builder knows only the directories
     /// that existed at its start, and finds the CA for later registries through `SSL_CERT_DIR`.
     private func addAuthority(_ pem: String, to plan: inout ClientPlan) {
-        let directories = [Self.authorityDirectory] + tunnels.map { "\(Self.certificatesDirectory)/\($0)" }
+        let directories = [Self.authorityDirectory] + tunnels.map { "\(MachineClient.dockerHosts)/\($0)" }
         for directory in directories {
             plan.edit("\(directory)/\(Self.authorityName)", .whole(pem), for: .docker)
         }

@@ -37,7 +37,7 @@ struct ProxySetup {
         // This file comes after the certificates, so that no registry is tunneled before dockerd trusts the node for it.
         let text = String(decoding: (try? JSONCoding.encode(settings)) ?? [], as: UTF8.self)
         plan.edit(ProxySettings.path, .whole(text + "\n"), for: owner)
-        plan.edit(Self.watcherDropIn, .whole(watchedPaths(settings)), for: owner)
+        plan.edit(Self.watcherDropIn, .whole(watchedPaths()), for: owner)
         addUnits(keepsHosts: !settings.offlineHosts.isEmpty, to: &plan)
     }
 
@@ -98,11 +98,14 @@ struct ProxySetup {
         return (23...27).contains(version.split { !$0.isNumber }.first.flatMap { Int($0) } ?? 0)
     }
 
-    /// The node must learn at once of a CA that the user adds for a registry. systemd does not watch subdirectories.
-    private func watchedPaths(_ settings: ProxySettings) -> String {
+    /// The node and each `hosts.toml` must learn at once of a CA that the user adds. systemd does not watch subdirectories.
+    private func watchedPaths() -> String {
+        var directories: [String] = []
+        if machine.clients.contains(.containerd) { directories.append(MachineClient.containerdHosts) }
+        if machine.docker != nil || !directories.isEmpty { directories.append(MachineClient.dockerHosts) }
         let paths =
             ["\(machine.dataDirectory)/\(SetupFacts.fileName)"]
-            + settings.tunnels.map { "\(DockerProxySetup.certificatesDirectory)/\($0)" }
+            + directories.flatMap { directory in machine.facts.registries.map { "\(directory)/\($0)" } }
         let lines = paths.map { "PathChanged=\($0.replacing("%", with: "%%"))\n" }
         return "# Written by `edgenode clients configure`.\n[Path]\n" + lines.joined()
     }

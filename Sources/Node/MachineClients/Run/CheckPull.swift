@@ -92,7 +92,7 @@ struct CheckPull {
             _ = try? machine.run(["ctr", "namespaces", "rm", Self.namespace], environment: environment)
         }
         try machine.run(
-            ctr + ["content", "fetch", "--hosts-dir", ContainerdSetup.hostsDirectory, image],
+            ctr + ["content", "fetch", "--hosts-dir", MachineClient.containerdHosts, image],
             environment: environment,
             within: Self.timeout)
     }

@@ -52,10 +52,8 @@ struct DaemonActions {
             waiting.append(.docker)
         }
         // An interrupted run may have written the file without the reload.
-        let mirrorEdit = FileEdit.jsonItem(path: ["registry-mirrors"], item: "\(machine.mirror)")
-        let hasMirror = docker.info?.mirrors.contains { $0.hasPrefix("\(machine.mirror)") } ?? true
-        let lacksMirror = !hasMirror && plan.files.contains { $0.edits.contains(mirrorEdit) }
-        guard lacksMirror || changes.includes(anyOf: [DockerDaemon.settingsPath]) else { return }
+        guard Self.lacksMirror(of: plan, on: machine) || changes.includes(anyOf: [DockerDaemon.settingsPath])
+        else { return }
         commands.append(
             PlannedCommand("reload dockerd", .afterFiles) { machine in
                 guard let process = docker.process else {
@@ -66,6 +64,16 @@ struct DaemonActions {
                     throw CommandFailure(.unavailable, ErrorMessage.system(errno))
                 }
             })
+    }
+
+    /// Whether the running dockerd has not read the mirror that the plan puts into its settings.
+    static func lacksMirror(of plan: ClientPlan, on machine: Machine) -> Bool {
+        let mirror = "\(machine.mirror)"
+        let edit = FileEdit.jsonItem(path: ["registry-mirrors"], item: mirror)
+        guard let info = machine.docker?.info, plan.files.contains(where: { $0.edits.contains(edit) }) else {
+            return false
+        }
+        return !info.mirrors.contains { $0.hasPrefix(mirror) }
     }
 
     private mutating func addContainerd(on machine: Machine, stamp: String) {

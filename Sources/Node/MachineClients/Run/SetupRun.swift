@@ -1,3 +1,4 @@
+import Glibc
 import Problems
 import Support
 
@@ -117,8 +118,12 @@ struct SetupRun {
     private mutating func check(_ plan: ClientPlan, waiting: [MachineClient]) {
         let due = machine.task == .configure ? machine.clients : machine.records.unverified
         let checks = plan.checks.filter { due.contains($0.client) && !waiting.contains($0.client) }
-        // dockerd applies a reload a moment after the signal, which this request allows for.
         if report.changed { machine.inspect() }
+        // dockerd applies a reload a moment after the signal.
+        for _ in 1...20 where DaemonActions.lacksMirror(of: plan, on: machine) {
+            usleep(250_000)
+            machine.inspect()
+        }
         let result = FinalCheck(checks, on: machine)
         report.checked = result.checked
         report.unchecked = result.unchecked
