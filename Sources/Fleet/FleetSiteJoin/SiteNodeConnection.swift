@@ -1,6 +1,7 @@
 import Bandwidth
 import FleetModel
 import Logging
+import NIOCore
 import NIOPosix
 import NodeConfig
 import OCI
@@ -66,9 +67,23 @@ final class SiteNodeConnection: Sendable {
         try? UpstreamURL(parsing: "https://\(address)").origin
     }
 
-    /// Whether the node has answered within `span`, or is sending a response.
+    /// Whether the node has sent anything within `span`.
     func isActive(within span: Duration) -> Bool {
-        lastAnswer.withLock { $0 }.map { .now - $0 < span } == true || client.isReceiving(from: .site)
+        lastAnswer.withLock { $0 }.map { .now - $0 < span } ?? false
+    }
+
+    func noteActivity() { lastAnswer.withLock { $0 = .now } }
+
+    /// Whether a machine accepts connections at the address, which it does even if its node is overloaded.
+    static func isListening(at address: String, within timeout: Duration) async -> Bool {
+        guard let origin = origin(of: address),
+            let socket = try? SocketAddress(ipAddress: origin.host, port: origin.port)
+        else { return false }
+        let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton).connectTimeout(
+            TimeAmount(timeout))
+        guard let channel = try? await bootstrap.connect(to: socket).get() else { return false }
+        channel.close(promise: nil)
+        return true
     }
 
     /// Sends a request for `UpstreamOrigin.site`.
@@ -83,14 +98,14 @@ final class SiteNodeConnection: Sendable {
         }
         do {
             let response = try await client.get(request)
-            lastAnswer.withLock { $0 = .now }
+            noteActivity()
             // Without a tag's time, the client node follows the site even to an older image.
             var metadata = response.metadata
             metadata.tagTime = nil
             return UpstreamResponse(metadata: metadata, body: response.body)
         } catch {
             guard case .refused(var refusal) = error else { throw error }
-            lastAnswer.withLock { $0 = .now }
+            noteActivity()
             refusal.tagTime = nil
             throw .refused(refusal)
         }

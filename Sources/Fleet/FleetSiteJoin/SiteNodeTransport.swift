@@ -147,7 +147,9 @@ private final class SiteNodeBody: UpstreamBody {
             return progress
         }
         switch result {
-        case .success(let part?): return part
+        case .success(let part?):
+            connection.noteActivity()
+            return part
         case _ where current.isLost:
             throw .cutShort(upstream: SiteNodeConnection.name, received: current.received, expected: length)
         case .success(nil): return nil

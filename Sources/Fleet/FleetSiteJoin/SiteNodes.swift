@@ -21,6 +21,8 @@ package final class SiteNodes: Sendable {
     private static let othersWait = Duration.milliseconds(300)
     /// How long it waits after the broadcast.
     private static let lastWait = Duration.milliseconds(750)
+    /// How much longer it waits for a node that is slow, but whose machine accepts connections.
+    private static let overloadWait = Duration.seconds(4)
     /// During an outage, a request starts a search if the last one is this old, and waits this long for it.
     private static let searchInterval = Duration.milliseconds(500)
     private static let outageWait = Duration.milliseconds(300)
@@ -140,7 +142,7 @@ package final class SiteNodes: Sendable {
 
     // MARK: searching
 
-    /// Returns within two seconds, once `status` is current.
+    /// Returns once `status` is current, which takes less than two seconds unless a node is overloaded.
     func search() async { _ = try? await searches.run(0) { await self.runSearch() } }
 
     func startSearch() { searches.start(0) { await self.runSearch() } }
@@ -162,8 +164,24 @@ package final class SiteNodes: Sendable {
         let known = selection.value.addresses
         if await ask(known.prefix(1), wait: Self.preferredWait) { return true }
         if await ask(known.dropFirst().prefix(Self.othersLimit), wait: Self.othersWait) { return true }
+        async let isOverloaded = isAnyListening(among: known.filter(pending.value.contains))
         let found = await SiteDiscovery.addresses(of: profile.tag, known: known, port: profile.discoveryPort)
-        return await ask(found + known.dropFirst(1 + Self.othersLimit), wait: Self.lastWait)
+        if await ask(found + known.dropFirst(1 + Self.othersLimit), wait: Self.lastWait) { return true }
+        guard await isOverloaded else { return false }
+        return await ask([], wait: Self.overloadWait)
+    }
+
+    private func isAnyListening(among addresses: [String]) async -> Bool {
+        let isListening = OneShot<Void>()
+        for address in addresses {
+            Task {
+                if await SiteNodeConnection.isListening(at: address, within: Self.lastWait) {
+                    isListening.fulfil(())
+                }
+            }
+        }
+        guard !addresses.isEmpty else { return false }
+        return (try? await isListening.value(within: Self.lastWait)) != nil
     }
 
     /// Asks further nodes, and waits until any node of this search has answered or all have failed.
