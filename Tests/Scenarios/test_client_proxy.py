@@ -12,7 +12,7 @@ import tempfile
 import threading
 from pathlib import Path
 
-from harness import PROGRAM, Scenario, basic, wait_until
+from harness import PROGRAM, ROOT, Scenario, basic, wait_until
 from networks import isolate
 from requirements import needs_root
 
@@ -36,9 +36,9 @@ def read_all(connection):
 class Server:
     """Calls `handler` on a thread for each connection."""
 
-    def __init__(self, handler, host="127.0.0.1"):
+    def __init__(self, handler, host="127.0.0.1", port=0):
         self.handler = handler
-        self.listener = socket.create_server((host, 0))
+        self.listener = socket.create_server((host, port))
         self.address = f"{host}:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -107,7 +107,7 @@ class ProxyScenario(Scenario):
     def named_server(self, name, host):
         return self.serve(Server(lambda connection: connection.sendall(name.encode()), host)).address
 
-    def tunnel_server(self, name, response=ESTABLISHED):
+    def tunnel_server(self, name, response=ESTABLISHED, port=0):
         """A node or a proxy. It records the requests in `heads`."""
 
         def handle(connection):
@@ -115,7 +115,7 @@ class ProxyScenario(Scenario):
                 self.heads.append(head.decode())
                 connection.sendall(response + name.encode())
 
-        return self.serve(Server(handle)).address
+        return self.serve(Server(handle, port=port)).address
 
     def ask_mirror(self, method, path):
         connection = http.client.HTTPConnection("127.0.0.1", self.mirror_port, timeout=120)
@@ -188,6 +188,12 @@ class Docker(ProxyScenario):
         self.configure(node, tunnels=[registry])
         self.write(f"etc/docker/certs.d/{registry}/client.cert", "")
         self.assertEqual(self.reached(registry), "registry", "a client certificate")
+
+    def test_the_first_format_of_the_settings_is_read(self):
+        self.write("etc/edgenode/proxy/settings.json", (ROOT / "Tests/Data/releases/client-proxy/settings.json").read_text())
+        self.tunnel_server("node", port=4890)
+        self.start()
+        wait_until(lambda: self.reached(f"{REGISTRY}:5000") == "node", "the node takes the tunnel")
 
     def test_docker_reaches_the_registry_whatever_is_wrong_with_the_node(self):
         registry = self.named_server("registry", REGISTRY)
