@@ -2,7 +2,16 @@
 
 import json
 
-from outside_world import COMPANY, LOGIN, PRIVATE_MODULES, SIGNATURES, SIGNING_REGISTRY, USER, docker_archive, unique
+from outside_world import (
+    COMPANY,
+    LOGIN,
+    PRIVATE_MODULES,
+    SIGNATURES,
+    SIGNING_REGISTRY,
+    USER,
+    docker_archive,
+    unique,
+)
 from registry_machine import PASSWORD
 
 PULL, OWN_LOGIN, SIGNED, BUILD, LOG_IN, PUSH = OPERATIONS = "pull", "pull with its own login", "signed pull", "build", "login", "push"

@@ -63,6 +63,10 @@ class Web(TokenRegistry):
         self.signatures, self.downloads = {}, []
         super().__init__(certificate, LOGIN)
 
+    def realm_for(self, request):
+        host = request.headers["Host"]
+        return self.realm if host == "ghcr.io" else f"https://{host}/token"
+
     def answer(self, request):
         host, path = request.headers["Host"], request.path.partition("?")[0]
         if request.command == "GET":

@@ -14,14 +14,34 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from client_operations import BUILD, LOG_IN, OWN_LOGIN, PULL, PUSH, RELEASED, SIGNED, Containerd, Docker, Go, Podman, prepare
+from client_operations import (
+    BUILD,
+    LOG_IN,
+    OWN_LOGIN,
+    PULL,
+    PUSH,
+    RELEASED,
+    SIGNED,
+    Containerd,
+    Docker,
+    Go,
+    Podman,
+    prepare,
+)
 from harness import PROGRAM, ROOT, wait_until
 from machines import Machine, build_package, recipe
 from networks import Network, ShopNetwork
 from outside_world import OutsideWorld
 from registry_machine import PASSWORD
 from requirements import needs_root, needs_tools
-from test_client_table import CLASSIC, CONTAINERD_STORE, GO, NEW_DOCKER, NEW_DOCKER_SETTINGS, client_command
+from test_client_table import (
+    CLASSIC,
+    CONTAINERD_STORE,
+    GO,
+    NEW_DOCKER,
+    NEW_DOCKER_SETTINGS,
+    client_command,
+)
 
 PACKAGE, SCRIPT = SETUPS = "package", "script"
 ALL_UP, OFFICE_DOWN, NODES_DOWN, SERVICE_STOPPED, REMOVED = STATES = "all up", "head office down", "site's nodes down", "local service stopped", "site removed"

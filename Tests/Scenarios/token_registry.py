@@ -50,6 +50,9 @@ class TokenRegistry(Registry):
         request.rfile.readline()
         return b"".join(chunks)
 
+    def realm_for(self, request):
+        return self.realm
+
     def issue_token(self, request, query):
         fields = parse_qs(request.body.decode() if request.command == "POST" else query)
         if "password" in fields:
@@ -74,14 +77,14 @@ class TokenRegistry(Registry):
 
     def answer(self, request):
         url = urlsplit(request.path)
-        if url.path == urlsplit(self.realm).path:
+        if url.path == urlsplit(self.realm_for(request)).path:
             return self.issue_token(request, url.query)
         if not url.path.startswith("/v2/"):
             return 200, {}, b"a web page"
         match = re.match(r"/v2/(.+?)/(manifests|blobs|tags|referrers)/", url.path)
         if not self.permits(request, match and match[1]):
             status, headers, body = error(401, "UNAUTHORIZED")
-            return status, {**headers, "WWW-Authenticate": f'Bearer realm="{self.realm}",service="vendor"'}, body
+            return status, {**headers, "WWW-Authenticate": f'Bearer realm="{self.realm_for(request)}",service="vendor"'}, body
         if request.command == "PATCH":
             self.uploads[url.path] = self.uploads.get(url.path, b"") + request.body
             return 202, {"Location": url.path, "Range": f"0-{len(self.uploads[url.path]) - 1}"}, b""
