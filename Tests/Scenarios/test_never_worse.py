@@ -128,8 +128,9 @@ class Comparison(unittest.TestCase):
         prepare(machine, self.world)
         if system.has_newest_docker:
             machine.run(f"mount --bind {NEW_DOCKER}/usr/sbin/dockerd /usr/sbin/dockerd && mount --bind {NEW_DOCKER}/usr/bin/docker /usr/bin/docker")
-        if system.clients[0] == CONTAINERD_STORE:
-            machine.run("cat >/etc/docker/daemon.json", json.dumps(NEW_DOCKER_SETTINGS))
+        if system.image != DEBIAN_12.image:
+            classic = {"features": {"containerd-snapshotter": False}, "storage-driver": "vfs"} if system.clients[0] == CLASSIC else {}
+            machine.run("cat >/etc/docker/daemon.json", json.dumps(NEW_DOCKER_SETTINGS | classic))
         machine.run(f"ln -s {GO}/bin/go /usr/bin/go && systemctl start docker")
         self.assertEqual("io.containerd.snapshotter" in machine.run("docker info"), system.clients[0] == CONTAINERD_STORE)
         till = Till(machine, setup, system, self.world)

@@ -227,9 +227,8 @@ class OwnMachine(RealRegistry):
         for secret in None, "guessed":
             assert_refused(Docker(node, settings["authorityCertificate"], secret=secret))
         self.assertIn(b"certificate", self.expect(docker.manifest("vendor/agent:1", LOGIN), 404).body)
-        for changes in {"registryAuthorities": {NAME: self.certificate.pem}}, {"insecureRegistries": [NAME]}:
-            save(**changes)
-            self.assert_pulls(docker, "vendor/agent:1", LOGIN)
+        save(registryAuthorities={NAME: self.certificate.pem})
+        self.assert_pulls(docker, "vendor/agent:1", LOGIN)
         save(authorityKey="damaged")
         assert_refused(docker)
         self.assertIn("run edgenode clients configure", node.log)

@@ -95,7 +95,7 @@ final class RegistryTunnels: TunnelService {
                 guard let issuer = RegistryAuthority(settings) else {
                     throw CommandFailure(.badData, "its CA is damaged")
                 }
-                let variables = ["HTTPS_PROXY": settings.earlierProxy, "NO_PROXY": settings.earlierNoProxy]
+                let variables = ["HTTPS_PROXY": settings.earlierProxy]
                 let proxies = SystemProxies(variables.compactMapValues(\.self), exceptions: []).proxies
                 next.secretHash = Digest(of: settings.secret.utf8)
                 next.registries = Self.registries(
@@ -140,8 +140,7 @@ final class RegistryTunnels: TunnelService {
             }
             let authorities = files.map { try? TextFile($0).text } + [docker?.registryAuthorities[name]]
             let registry = RealRegistry(
-                origin, client: client, trust: .system(and: authorities.compactMap(\.self)),
-                insecure: RealRegistry.InsecureRegistries(docker?.insecureRegistries ?? []))
+                origin, client: client, trust: .system(and: authorities.compactMap(\.self)))
             let fallback = RegistryFallback(
                 name: name, isHeadOffice: isHeadOffice, callers: callers, node: node, registry: registry)
             let authority = name.contains(":") && !name.hasSuffix("]") ? name : name + ":443"

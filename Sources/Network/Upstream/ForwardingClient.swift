@@ -76,11 +76,7 @@ package final class ForwardedResponse: @unchecked Sendable {
 package final class ForwardingClient: Sendable {
     /// The server certificates that are accepted for a request.
     package struct Trust: Sendable {
-        fileprivate var authorities: [NIOSSLCertificate] = []
-        fileprivate var verifies = true
-
-        /// Accepts any certificate.
-        package static let unverified = Trust(authorities: [], verifies: false)
+        fileprivate let authorities: [NIOSSLCertificate]
 
         /// Accepts the system's CAs and those in some PEM texts. An unusable text is ignored.
         package static func system(and texts: [String]) -> Trust {
@@ -156,8 +152,7 @@ package final class ForwardingClient: Sendable {
         }
         var tls = tls
         if !trust.authorities.isEmpty { tls.additionalTrustRoots.append(.certificates(trust.authorities)) }
-        if !trust.verifies { tls.certificateVerification = .none }
-        if request.url.origin.scheme == .https { message.tlsConfiguration = tls }
+        message.tlsConfiguration = tls
         return message
     }
 

@@ -144,15 +144,12 @@ package struct RegistryFallback: Sendable {
         !connectionHeaders.contains(name) && !withheldPrefixes.contains { name.hasPrefix($0) }
     }
 
-    private func send(_ original: ForwardedRequest, _ credentials: TunnelCredentials)
+    private func send(_ request: ForwardedRequest, _ credentials: TunnelCredentials)
         async throws(UpstreamFailure) -> ForwardedResponse
     {
         switch credentials {
-        case .deferred(let login): return try await registry.send(original, as: login)
-        case .header(let header):
-            var request = original
-            if let header { request.headers.append(("Authorization", header)) }
-            return try await registry.send(request)
+        case .deferred(let login): try await registry.send(request, as: login)
+        case .header(let header): try await registry.send(request, authorization: header)
         }
     }
 
@@ -163,11 +160,6 @@ package struct RegistryFallback: Sendable {
         var response = Response(status: Status(original.status))
         for (name, value) in original.headers where !Self.connectionHeaders.contains(name.lowercased()) {
             response.headers.add(name, value)
-        }
-        // The client takes an insecure registry for one with TLS, and sends its token only to that origin.
-        let plain = "http://\(registry.origin.authority)/"
-        if let location = response.headers["Location"], location.hasPrefix(plain) {
-            response.headers["Location"] = "\(registry.origin)/" + location.dropFirst(plain.count)
         }
         if request.method == .head { return response }
         if original.status >= 400 {

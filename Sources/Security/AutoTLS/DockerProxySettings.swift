@@ -14,14 +14,10 @@ package struct DockerProxySettings: Codable, Equatable, Sendable {
     package let authorityCertificate: String
     /// The key of the machine's CA, as PEM. It never leaves the machine.
     package let authorityKey: String
-    /// The URL of the HTTPS proxy that dockerd had before, with its login if it has one.
+    /// The URL of an HTTPS proxy that reaches the registries as dockerd did before, or nil to connect directly.
     package var earlierProxy: String?
-    /// The `NO_PROXY` that dockerd had before.
-    package var earlierNoProxy: String?
     /// The user's CAs from `/etc/docker/certs.d`, as PEM, by registry as it appears in image names.
     package var registryAuthorities: [String: String] = [:]
-    /// dockerd's `insecure-registries`: registries as they appear in image names, and networks.
-    package var insecureRegistries: [String] = []
 
     /// Creates a new secret and a new CA.
     package init() throws {

@@ -21,105 +21,51 @@ package struct DeferredLogin: Sendable, Hashable {
 /// A registry at its own origin, as a client without edgenode would reach it. Requests carry only that client's
 /// credentials.
 package final class RealRegistry: Sendable {
-    /// The registries that dockerd reaches without a valid certificate, or without TLS.
-    package struct InsecureRegistries: Sendable {
-        fileprivate let names: [String]
-        fileprivate let networks: [IPNetwork]
-
-        /// - Parameter entries: dockerd's `insecure-registries`.
-        package init(_ entries: [String]) {
-            names = entries.map { $0.lowercased() }
-            networks = entries.filter { $0.contains("/") }.compactMap { IPNetwork($0) }
-        }
-    }
-
-    /// The result of a request for `/v2/` without credentials.
-    private struct Ping {
-        let origin: UpstreamOrigin
-        let trust: ForwardingClient.Trust
-        /// Empty if the registry needs no authentication.
-        let challenges: [String]
-    }
-
     private struct State {
-        var ping: (result: Ping, until: ContinuousClock.Instant)?
+        /// The last response to `/v2/`.
+        var ping: (challenges: [String], until: ContinuousClock.Instant)?
         /// `Authorization` headers, by the hash of the login.
         var tokens = ExpiringCache<Digest, String>(limit: 256)
         /// The last failure that took long, so that docker's next attempt does not wait again.
         var outage: (failure: UpstreamFailure, until: ContinuousClock.Instant)?
     }
 
+    private static let authenticationTimeout = TimeAmount.seconds(30)
     private static let pingLifetime = Duration.seconds(60)
     private static let outageLifetime = Duration.seconds(1)
 
     package let origin: UpstreamOrigin
     private let client: ForwardingClient
     private let trust: ForwardingClient.Trust
-    private let insecure: InsecureRegistries
     private let state = Mutex(State())
 
-    package init(
-        _ origin: UpstreamOrigin, client: ForwardingClient, trust: ForwardingClient.Trust,
-        insecure: InsecureRegistries
-    ) {
+    package init(_ origin: UpstreamOrigin, client: ForwardingClient, trust: ForwardingClient.Trust) {
         self.origin = origin
         self.client = client
         self.trust = trust
-        self.insecure = insecure
     }
 
     /// Returns the `WWW-Authenticate` headers of `/v2/`, which are empty if the registry needs no authentication.
     package func challenges(deadline: NIODeadline) async throws(UpstreamFailure) -> [String] {
-        try await ping(deadline: deadline).challenges
+        if let known = state.withLock({ $0.ping }), known.until > .now { return known.challenges }
+        var request = ForwardedRequest("GET", UpstreamURL(origin: origin, path: "/v2/"))
+        request.deadline = min(deadline, .now() + Self.authenticationTimeout)
+        let response = try await send(request, authorization: nil)
+        // Reading the body lets the next request use this connection.
+        _ = await response.prefix(UpstreamErrorResponse.bodyLimit)
+        let challenges = response.status == 401 ? response.values(of: "www-authenticate") : []
+        if response.status == 200 || response.status == 401 {
+            state.withLock { $0.ping = (challenges, .now + Self.pingLifetime) }
+        }
+        return challenges
     }
 
-    /// Sends a request with the `Authorization` header that it has.
-    package func send(_ request: ForwardedRequest) async throws(UpstreamFailure) -> ForwardedResponse {
-        guard await isInsecure() else { return try await execute(request, trust: trust) }
-        return try await send(request, authorization: nil, after: try await ping(deadline: request.deadline))
-    }
-
-    /// Authenticates as docker does, and sends a request.
-    /// - Throws: `UpstreamFailure.refused` if the token service refuses the login.
-    package func send(_ request: ForwardedRequest, as login: DeferredLogin) async throws(UpstreamFailure)
+    /// Sends a request with an `Authorization` header, or without one.
+    package func send(_ original: ForwardedRequest, authorization: String?) async throws(UpstreamFailure)
         -> ForwardedResponse
     {
-        let ping = try await ping(deadline: request.deadline)
-        let challenges = AuthChallenge.parse(ping.challenges)
-        guard let bearer = challenges.first(where: { $0.scheme == "bearer" }) else {
-            let wantsPassword = challenges.contains { $0.scheme == "basic" }
-            return try await send(
-                request, authorization: wantsPassword ? login.authorization : nil, after: ping)
-        }
-        let key = Digest(of: login.fields.joined(separator: "\n").utf8)
-        if let cached = state.withLock({ $0.tokens.value(for: key, now: .now) }) {
-            let response = try await send(request, authorization: cached, after: ping)
-            guard response.status == 401 else { return response }
-            state.withLock { $0.tokens.remove(key) }
-            guard request.body == nil else { return response }
-        }
-        let start = ContinuousClock.now
-        let token = try await token(for: login, bearer, after: ping, deadline: request.deadline)
-        let authorization = "Bearer \(token.token)"
-        // A request without a scope is `docker login`, which must check the password each time.
-        if !login.scopes.isEmpty {
-            state.withLock { $0.tokens.set(authorization, for: key, until: start + token.usableFor) }
-        }
-        return try await send(request, authorization: authorization, after: ping)
-    }
-
-    private func send(_ original: ForwardedRequest, authorization: String?, after ping: Ping)
-        async throws(UpstreamFailure) -> ForwardedResponse
-    {
         var request = original
-        request.url = UpstreamURL(origin: ping.origin, path: original.url.path, query: original.url.query)
         if let authorization { request.headers.append(("Authorization", authorization)) }
-        return try await execute(request, trust: ping.trust)
-    }
-
-    private func execute(_ request: ForwardedRequest, trust: ForwardingClient.Trust)
-        async throws(UpstreamFailure) -> ForwardedResponse
-    {
         let start = ContinuousClock.now
         if let outage = state.withLock({ $0.outage }), start < outage.until { throw outage.failure }
         do {
@@ -132,54 +78,47 @@ package final class RealRegistry: Sendable {
         }
     }
 
-    private func isInsecure() async -> Bool {
-        if insecure.names.contains(origin.authority) { return true }
-        guard !insecure.networks.isEmpty else { return false }
-        let addresses = await SystemHostResolver().addresses(of: origin.host)
-        return addresses.contains { address in insecure.networks.contains { $0.contains(address) } }
-    }
-
-    private func ping(deadline: NIODeadline) async throws(UpstreamFailure) -> Ping {
-        if let known = state.withLock({ $0.ping }), known.until > .now { return known.result }
-        guard await isInsecure() else { return try await ping(origin, trust: trust, deadline: deadline) }
-        do {
-            return try await ping(origin, trust: .unverified, deadline: deadline)
-        } catch {
-            let plain = UpstreamOrigin(
-                scheme: .http, host: origin.host, port: origin.port == 443 ? nil : origin.port)
-            return try await ping(plain, trust: .unverified, deadline: deadline)
-        }
-    }
-
-    private func ping(_ origin: UpstreamOrigin, trust: ForwardingClient.Trust, deadline: NIODeadline)
-        async throws(UpstreamFailure) -> Ping
+    /// Authenticates as docker does, and sends a request.
+    /// - Throws: `UpstreamFailure.refused` if the token service refuses the login.
+    package func send(_ request: ForwardedRequest, as login: DeferredLogin) async throws(UpstreamFailure)
+        -> ForwardedResponse
     {
-        var request = ForwardedRequest("GET", UpstreamURL(origin: origin, path: "/v2/"))
-        request.deadline = min(deadline, .now() + .seconds(30))
-        let response = try await execute(request, trust: trust)
-        // Reading the body lets the next request use this connection.
-        _ = await response.prefix(UpstreamErrorResponse.bodyLimit)
-        let challenges = response.status == 401 ? response.values(of: "www-authenticate") : []
-        let result = Ping(origin: origin, trust: trust, challenges: challenges)
-        if response.status == 200 || response.status == 401 {
-            state.withLock { $0.ping = (result, .now + Self.pingLifetime) }
+        let challenges = AuthChallenge.parse(try await challenges(deadline: request.deadline))
+        guard let bearer = challenges.first(where: { $0.scheme == "bearer" }) else {
+            let wantsPassword = challenges.contains { $0.scheme == "basic" }
+            return try await send(request, authorization: wantsPassword ? login.authorization : nil)
         }
-        return result
+        let key = Digest(of: login.fields.map(PercentEncoding.encodeQuery).joined(separator: " ").utf8)
+        if let cached = state.withLock({ $0.tokens.value(for: key, now: .now) }) {
+            let response = try await send(request, authorization: cached)
+            guard response.status == 401 else { return response }
+            state.withLock { $0.tokens.remove(key) }
+            guard request.body == nil else { return response }
+        }
+        let start = ContinuousClock.now
+        let token = try await token(for: login, bearer, deadline: request.deadline)
+        let authorization = "Bearer \(token.token)"
+        // A request without a scope is `docker login`, which must check the password each time.
+        if !login.scopes.isEmpty {
+            state.withLock { $0.tokens.set(authorization, for: key, until: start + token.usableFor) }
+        }
+        return try await send(request, authorization: authorization)
     }
 
-    private func token(
-        for login: DeferredLogin, _ challenge: AuthChallenge, after ping: Ping, deadline: NIODeadline
-    ) async throws(UpstreamFailure) -> TokenResponse {
+    private func token(for login: DeferredLogin, _ challenge: AuthChallenge, deadline: NIODeadline)
+        async throws(UpstreamFailure) -> TokenResponse
+    {
         let realm = try BearerRealm(challenge, of: origin.authority, scope: "")
             .asking(for: login.scopes.joined(separator: " "))
         let service = realm.url.origin
-        if service.scheme == .http, await !isInsecure() {
+        guard service.scheme == .https else {
             throw .unusable(
                 upstream: origin.authority, reason: "its token service \(service) does not use TLS")
         }
         var request = login.tokenRequest(to: realm)
-        request.deadline = min(deadline, .now() + .seconds(30))
-        let response = try await execute(request, trust: ping.trust)
+        request.deadline = min(deadline, .now() + Self.authenticationTimeout)
+        let response = try await send(
+            request, authorization: login.identityToken == nil ? login.authorization : nil)
         let body = await response.prefix(Int(TokenResponse.limit))
         guard response.status < 400 else {
             throw .refused(
@@ -219,7 +158,7 @@ extension DeferredLogin {
         let url = UpstreamURL(
             origin: realm.url.origin, path: realm.url.path,
             query: query.isEmpty ? nil : query.joined(separator: "&"))
-        return ForwardedRequest("GET", url, headers: authorization.map { [("Authorization", $0)] } ?? [])
+        return ForwardedRequest("GET", url)
     }
 }
 
