@@ -17,6 +17,7 @@ from upstreams import Image, Registry
 
 APP, IMAGE = "/v2/registry.test/app/manifests/1", Image("app")
 DAY = 86_400
+FIXTURE = ROOT / "Tests/Data/releases/client-trust"
 
 
 def addresses(profile, field="members"):
@@ -253,6 +254,21 @@ class SiteAddedAgain(SiteAuthorityScenario):
         self.assertFalse(till.trusts(member))
         self.refuses(new.ask(member, "GET", APP, headers={"Authorization": till.login}), 401, "site token shop --client")
         self.refuses(new.join(old, member), 403, "another site")
+
+
+class Released(SiteAuthorityScenario):
+    def test_a_new_node_of_the_stored_site_knows_its_client_nodes(self):
+        hq = self.head_office()
+        hq.stop()
+        (data_directory(hq) / "fleet").mkdir(exist_ok=True)
+        shutil.copy(FIXTURE / "inventory.jsonl", data_directory(hq) / "fleet")
+        hq.start()
+        member = self.join(self.site("token", "shop")["token"], "shop-2")
+        kept, removed = (SimulatedTill(name, profile=json.loads((FIXTURE / name).read_text())) for name in ("profile.json", "removed.json"))
+        login = kept.login
+        wait_until(lambda: kept.refresh(member).status == 200, "the node serves the stored client node")
+        self.assertEqual(kept.login, login)
+        self.expect(removed.refresh(member), 410)
 
 
 class NoMember(SiteAuthorityScenario):
