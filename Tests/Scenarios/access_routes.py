@@ -76,6 +76,7 @@ NODE_ROWS = [
     Row('"/"', "/?rollout=absent", reading("status"), {404}),
     Row('"/"', "/?image=mirror.test/public/app", reading("status"), {200, 404}),
     Row("/api/v1/fleet", "/api/v1/fleet", reading("status"), {200}),
+    Row("/api/v1/fleet/machines", "/api/v1/fleet/machines", reading("status"), {200}),
     Row("ReadinessQuery.path", "/api/v1/fleet/ready", reading("status"), {400}),
     Row("/api/v1/fleet", "/api/v1/fleet?site=absent", {"DELETE": "administrator"}, {400}),
     Row("/api/v1/fleet/recovery", "/api/v1/fleet/recovery", {"POST": "administrator"}, {400}),

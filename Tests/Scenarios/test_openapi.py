@@ -168,6 +168,7 @@ class OpenAPIResponses(SiteScenario):
         for api in (self.api, self.client(self.hq, token("viewer"))):
             for operation in ("getStatus", "getFleet", "getMetrics", "checkLiveness", "checkReadiness"):
                 api(operation)
+        self.assertEqual(len(self.api("listMachines", {"site": "shop-oslo"})["machines"]), 2)
         self.assertIn("till", self.control(shop)("getStatus")["node"]["site"]["rollouts"])
         self.assertEqual(self.control(shop)("getReadiness", {"rollout": "till", "image": "absent:1", "all-nodes": True})["state"], "unknown")
         self.api("getReadiness", {"rollout": "till", "image": "UPPER"}, status=400)

@@ -34,6 +34,7 @@ BAD_JSON = [b"", b"{", b"[]", b"[" * 17]
 DRAFT = {"images": [{"name": "site/till:1"}], "files": [], "delivery": {"targets": ["*"], "canaries": [], "replicas": 1}, "canary_seconds": 0}
 ROUTES = [
     Route("GET", "fleet", "viewer", "any"),
+    Route("GET", "fleet/machines", "viewer", "any", "", 200, ["?site=absent"]),
     Route("DELETE", "fleet", "admin", "none", "?site=*", 200, ["", "?site=absent"]),
     Route("POST", "fleet/recovery", "admin", "none", {"action": "close"}, 200, [*BAD_JSON, {"action": "approve"}]),
     Route("GET", "rollouts/{name}", "deployer", "any", "", 400),

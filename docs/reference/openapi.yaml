@@ -80,6 +80,29 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/v1/fleet/machines:
+    get:
+      operationId: listMachines
+      tags: [Fleet]
+      summary: List the machines of a site, or the client nodes of this node's cluster
+      description: Open to the callers that `access.status` admits.
+      security: [{}, {token: []}, {password: []}]
+      parameters:
+        - name: site
+          in: query
+          description: The name of a site. Without it, the node asks up to 64 members for their client nodes.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The machines.
+          content: {application/json: {schema: {$ref: "#/components/schemas/MachineList"}}}
+        "400":
+          description: This node knows no such site.
+          content: {text/plain: {schema: {type: string}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/fleet/recovery:
     post:
       operationId: changeRecovery
@@ -1615,9 +1638,9 @@ components:
           type: string
           enum: [offline, problem, unknown, ok]
           description: >-
-            A site is `offline` after four intervals without a report or a poll, and `unknown` if no node has joined or one has
-            never reported. It is `problem` if a node has an error or is offline, or a rollout has failed. Warnings and alarms
-            do not change the state.
+            A site is `offline` after four intervals without a report or a poll, and `unknown` if no node has joined, one has
+            never reported, or its list of client nodes has not arrived. It is `problem` if a node is offline, a node or a client
+            node that is on has an error, or a rollout has failed. Warnings and alarms do not change the state.
         last_seen_seconds: {type: integer, description: The time since the last report or poll.}
         nodes: {type: array, items: {$ref: "#/components/schemas/FleetNode"}, description: The site's nodes.}
         rollouts:
@@ -1626,6 +1649,63 @@ components:
           description: The progress of each rollout that targets the site.
         enrolled: {type: boolean, description: Whether the site list has the site. Absent if the site list is empty.}
         time_zone: {type: string, description: "The time zone, such as `Europe/Oslo`."}
+        client_nodes: {$ref: "#/components/schemas/ClientNodeCounts"}
+
+    ClientNodeCounts:
+      type: object
+      description: The numbers of a site's client nodes, and their problems. Absent if the site has none.
+      required: ["on", "off", unknown, with_problems]
+      properties:
+        "on": {type: integer}
+        "off": {type: integer}
+        unknown: {type: integer, description: "Those whose node is offline, has just started, or has not sent its list."}
+        with_problems:
+          type: array
+          description: Up to 64 client nodes that are on and have problems or alarms. Those with errors come first.
+          items:
+            type: object
+            required: [name, active_problems, alarm_details]
+            properties:
+              name: {type: string}
+              active_problems: {type: array, items: {$ref: "#/components/schemas/Problem"}}
+              alarm_details: {type: array, items: {$ref: "#/components/schemas/Problem"}}
+
+    MachineList:
+      type: object
+      description: The nodes of a site and then its client nodes, each sorted by name.
+      required: [machines]
+      properties:
+        machines: {type: array, items: {$ref: "#/components/schemas/Machine"}}
+        incomplete: {type: array, items: {type: string}, description: The nodes whose client nodes are missing or may be out of date.}
+
+    Machine:
+      type: object
+      description: A node or a client node.
+      required: [name, key, kind, state, releases]
+      properties:
+        name: {type: string}
+        key: {type: string, description: The machine's public key.}
+        kind: {type: string, enum: [node, client]}
+        state: {type: string, enum: [offline, unknown, "off", "on"], description: "Only a node can be `offline`, and only a client node `off`."}
+        version: {type: string, description: The version of edgenode.}
+        last_seen_seconds: {type: integer, description: The time since the machine was last known to be on.}
+        reports_to: {type: string, description: The node to which a client node has last reported.}
+        moved_to: {type: string, description: Another site that claims to have a later report of a client node that is not on here.}
+        active_problems: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: Only for a client node that is on.}
+        releases:
+          type: object
+          description: By the rollout's name. A client node has the rollouts for which it has a runner.
+          additionalProperties:
+            type: object
+            properties:
+              revision: {type: integer, description: The last revision whose program has succeeded on the machine.}
+              tag: {type: string, description: The release tag of that revision. Absent for callers that may not read all names.}
+              active_revision: {type: integer, description: The revision that the machine is to run.}
+              active_tag: {type: string, description: The release tag of the active revision.}
+              run:
+                type: string
+                enum: [failed, pending, running, succeeded]
+                description: The state of the program for the active revision. Absent without a runner.
 
     FleetNode:
       type: object
@@ -1713,6 +1793,18 @@ components:
         plain_bytes: {type: integer, description: The bytes that one plain pull of this revision would have transferred.}
         clients: {type: integer, description: The number of clients that have pulled some of the active revision. Absent if unknown.}
         run: {$ref: "#/components/schemas/RunStatus"}
+        client_runs:
+          type: object
+          description: >-
+            The site's client nodes that have a runner, by their state with the active revision. Absent if there are none. If
+            they are the only runners and all are `off`, `run` is absent.
+          required: [succeeded, failed, pending, "off", unknown]
+          properties:
+            succeeded: {type: integer}
+            failed: {type: integer}
+            pending: {type: integer, description: "Switched on, and without a result."}
+            "off": {type: integer, description: "Switched off, and without a result."}
+            unknown: {type: integer, description: "In an unknown state, and without a result."}
         whole_layers:
           type: array
           description: >-
@@ -1737,6 +1829,7 @@ components:
           description: From the most to the least urgent; a site has the first state that any of its runners has.
         exit_status: {type: integer, description: The exit status of a failed program. Absent if it did not finish.}
         output: {type: string, description: The last 400 bytes of a failed program's output.}
+        machine: {type: string, description: The client node on which the program has failed.}
 
     RolloutSummary:
       type: object

@@ -21,6 +21,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     checkDiagnostics(input, key: key)
     checkProblems(input, key: key)
     checkClientLink(input, key: key)
+    checkClientNodeLists(input, key: key)
     var delivery = Rollout.Delivery()
     delivery.targets = [SiteSelector(rawValue: "*")]
     var rollout = Rollout("till", after: nil, Rollout.Content(), delivery, now: 1)

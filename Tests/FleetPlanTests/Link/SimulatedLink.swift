@@ -195,9 +195,11 @@ struct SimulatedLink {
         report.health = health
         report.rollouts = view.entries
         reported = report
-        return ReportExchange(
+        var exchange = ReportExchange(
             report, reply: reply, namesInUse: namesInUse,
             settingsDigest: SettingsLayer.digest(of: view.settings.active), start: now)
+        exchange.clientNodes = view.clientNodes
+        return exchange
     }
 
     private mutating func receiveNames(of parent: Upstream) {
