@@ -137,6 +137,17 @@ import Testing
         #expect(try verdict() == .waiting)
     }
 
+    @Test mutating func aClientNodeThatMayNotPullFailsOnlyWhileItIsOn() throws {
+        var till = try Self.state(1, (.on, Self.good, 1))
+        till.runners["till"]?.obstacle = "it may not pull"
+        try report([till])
+        #expect(try progress().state == .failed)
+        #expect(try progress().detail == "till-1 cannot run the revision: it may not pull")
+        till.presence = .off
+        try report([till])
+        #expect(try progress().state == .complete)
+    }
+
     @Test mutating func aListThatHasNotArrivedHoldsUpTheCanary() throws {
         let till = try Self.state(1, (.on, Self.good, 2))
         try report([till], sendsList: false)

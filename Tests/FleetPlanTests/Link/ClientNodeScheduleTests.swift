@@ -84,7 +84,7 @@ import Testing
     }
 
     /// Each of 20 client nodes is switched on and off once a day, at times that are spread so that no two share a
-    /// report. Sources/Fleet/rollouts.md has the result, and test_client_fleet.Traffic checks the costs of a report.
+    /// report. Sources/Node/client-nodes.md has the result, and test_client_fleet.Traffic checks the costs of a report.
     @Test(arguments: [true, false])
     func twentyClientNodesAddLessThanAMegabyteAWeek(isPolling: Bool) throws {
         var tills = try (0..<20).map(Self.till)

@@ -65,7 +65,7 @@ package struct ClientRunners: Sendable {
             // A rollout that was removed and created again repeats the numbers of its revisions.
             let isSameRollout = revision != rollout.revision || runner.id == rollout.id
             guard revision != nil, runner.revision == revision, isSameRollout else {
-                return Runner(node: node, status: RunStatus(.pending), obstacle: nil)
+                return Runner(node: node, status: RunStatus(.pending), obstacle: runner.obstacle)
             }
             var status = runner.status
             if status.state == .failed { status.machine = node.state.name }

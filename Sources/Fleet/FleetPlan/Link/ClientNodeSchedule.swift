@@ -2,8 +2,8 @@ import FleetModel
 import Gossip
 import Problems
 
-/// Decides how soon the changes of a node's client nodes are reported to one uplink (Sources/Fleet/rollouts.md,
-/// "Client nodes"). Every report carries all changes up to then.
+/// Decides how soon the changes of a node's client nodes are reported to one uplink (Sources/Node/client-nodes.md,
+/// "Reports to the head office"). Every report carries all changes up to then.
 package struct ClientNodeSchedule: Sendable {
     /// How the state of one client node differs from the reported one.
     private enum Change: Sendable {
