@@ -42,14 +42,13 @@ class Outages(ShopScenario):
         self.refresh_until(f"grep -q {COMPANY} /etc/hosts")
         self.assertEqual([self.addresses(name) for name in (COMPANY, LATER, "quay.io")], [[UNUSED_ADDRESS], ["255.255.255.255"], []])
 
-        # The relay reaches the new address before the next refresh, and other programs after it.
+        # A failed connection of the relay starts a refresh, and then reaches the new address.
         self.internet.names |= dict.fromkeys((COMPANY, LATER), self.internet.address)
-        self.till.run("systemctl stop edgenode-refresh.path")
         self.first.stop()
-        self.assertIn("404", self.till.run(f"curl -sk -m 20 -x 127.0.0.1:4899 -o /dev/null -w '%{{http_code}}' https://{COMPANY}/v2/app/manifests/1"))
-        self.refresh(check=False)
+        self.assertIn("404", self.till.run(f"curl -sk -m 60 -x 127.0.0.1:4899 -o /dev/null -w '%{{http_code}}' https://{COMPANY}/v2/app/manifests/1"))
         self.assertEqual([self.addresses(name) for name in (COMPANY, LATER)], [[self.internet.address]] * 2)
         self.first.start()
+        wait_until(lambda: "activating" not in self.till.run("systemctl is-active edgenode-refresh", check=False), "the refresh ends")
 
         # The timer does not ask again for a while.
         self.internet.names[COMPANY] = UNUSED_ADDRESS

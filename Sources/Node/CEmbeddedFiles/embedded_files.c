@@ -21,9 +21,6 @@ static const char *const files[][2] = {
     {"detect.sh", (const char[]){
 #embed "scripts/detect.sh"
     , 0}},
-    {"dns.sh", (const char[]){
-#embed "scripts/dns.sh"
-    , 0}},
     {"docker-proxy.sh", (const char[]){
 #embed "scripts/docker-proxy.sh"
     , 0}},

@@ -46,6 +46,8 @@ uses_relay() {
         printf '%s\n' "$path" && cat "$state/written$path"
     done <"$state/clients/$1" 2>/dev/null | grep -qF -e "${relay_url#*://}" -e "${relay_proxy#*://}"
 }
+# update_addresses DATA: of the clients, only docker resolves a registry that it pulls from the nodes.
+update_addresses() { ! uses_relay docker || keep_addresses "$(field offline "$1")"; }
 # finish_refresh CLIENT: records the client's files, and releases those of the registries and nodes that the site no longer has.
 finish_refresh() {
     claimed=$claimed$(GONE=$gone awk -F / 'NF < 4 || $(NF - 2) != "certs.d" || !index(ENVIRON["GONE"], " " $(NF - 1) " ")' "$state/clients/$1")$nl
@@ -120,10 +122,8 @@ refresh() {
     for unit in edgenode-relay.socket edgenode-relay-proxy.socket; do
         [ ! -e /etc/systemd/system/$unit ] || systemctl -q start $unit || problem="$unit does not start; see whether another program has its port (ss -ltnp)"
     done
-    find_nodes
-    has_found=$?
-    ! uses_relay docker || keep_addresses "$(field offline "${data:-$applied}")"
-    if [ $has_found != 0 ]; then
+    [ -z "$applied" ] || update_addresses "$applied"
+    if ! find_nodes; then
         [ -z "$responding" ] || store "$relay_dir/result" "$problem"
         echo "${problem:-no node of the site answers}; the settings are unchanged" >&2
         return 1
@@ -131,6 +131,7 @@ refresh() {
     store "$relay_dir/nodes" "$site_nodes" || problem="cannot write $relay_dir/nodes"
     # Without new data, the list of nodes may still have changed.
     [ "$has_data" ] || data=$(printf '%s\n' "$applied" | grep -Ev '^(uses|settings) ')
+    [ "$(field offline "$data")" = "$(field offline "$applied")" ] || update_addresses "$data"
     patterns=$(field go "$data" | paste -s -d , -) pending_go=$relay_dir/pending-go
     earlier_patterns=$({ field go "$applied" && head -n 1 "$pending_go" 2>/dev/null; } | tr , '\n' | sort -u | paste -s -d , -)
     wanted_state=$data$nl$(printf '%s\n' "$site_nodes" | sed 's/^/uses /')

@@ -1,8 +1,6 @@
 # shellcheck shell=bash
 # The relay of an edgenode client. systemd runs it without privileges for each connection, which is its standard input and output.
 # The argument "node" passes the connection to the first node that answers. "proxy" serves a CONNECT request of dockerd.
-. ./dns.sh
-
 export LC_ALL=C
 folder=${0%/*} marks=/run/edgenode-relay
 # This is long enough for one lost SYN packet.
@@ -131,7 +129,7 @@ is_from_root() {
     [[ $owner == 0 ]]
 }
 serve_proxy() {
-    local wanted node index address
+    local wanted node index
     # Other users would reach any host as the relay's user, and could use the password of dockerd's earlier proxy.
     is_from_root || { read_head 1; reject "403 This proxy serves only dockerd"; }
     read_head 30 || exit 0
@@ -150,9 +148,10 @@ serve_proxy() {
         connect_through_proxy "$wanted" && accept
         reject "502 The earlier proxy of dockerd did not connect to $wanted"
     fi
-    # The registry may have moved since the last refresh.
-    if grep -qsF " ${wanted%:*}$dns_mark" /etc/hosts && address=$(ask_dns "${wanted%:*}" | grep -m 1 .); then
-        connect "$address:${wanted##*:}" 5 && accept
+    if grep -qsF " ${wanted%:*} # from DNS" /etc/hosts; then
+        connect "$wanted" 3 && accept
+        # The registry may have moved, so wait for a refresh of its entry.
+        mark unreachable && sleep 3
     fi
     connect "$wanted" 30 && accept
     reject "502 Cannot connect to $wanted"
