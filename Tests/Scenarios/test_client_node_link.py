@@ -5,7 +5,13 @@ import os
 import signal
 import subprocess
 
-from client_nodes import OPEN_TO_CLIENTS, ClientNodeScenario, enrollment, member_in_use, problems
+from client_nodes import (
+    OPEN_TO_CLIENTS,
+    ClientNodeScenario,
+    enrollment,
+    member_in_use,
+    problems,
+)
 from cluster import status
 from harness import ROOT, wait_until
 from requirements import LATEST, needs_latest
