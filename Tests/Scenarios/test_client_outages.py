@@ -29,6 +29,16 @@ class Outages(ShopScenario):
     def drop_dns(self):
         self.till.run("nft 'add table ip dead; add chain ip dead out { type filter hook output priority 0; }; add rule ip dead out ip daddr != 127.0.0.0/8 udp dport 53 drop'")
 
+    def wait_for_refresh(self):
+        wait_until(lambda: "activating" not in self.till.run("systemctl is-active edgenode-refresh", check=False), "the refresh ends")
+
+    def run_timer(self):
+        last = "cat /run/edgenode-refresh.trigger"
+        earlier = self.till.run(f"{last} && systemctl start edgenode-refresh.timer")
+        wait_until(lambda: self.till.run(last) not in (earlier, ""), "the timer fires")
+        self.wait_for_refresh()
+        self.till.run("systemctl stop edgenode-refresh.timer")
+
     def addresses(self, name):
         return [line.split()[0] for line in self.till.run("cat /etc/hosts").splitlines() if name in line.split()]
 
@@ -48,14 +58,15 @@ class Outages(ShopScenario):
         self.assertIn("404", self.till.run(f"curl -sk -m 60 -x 127.0.0.1:4899 -o /dev/null -w '%{{http_code}}' https://{COMPANY}/v2/app/manifests/1"))
         self.assertEqual([self.addresses(name) for name in (COMPANY, LATER)], [[self.internet.address]] * 2)
         self.first.start()
-        wait_until(lambda: "activating" not in self.till.run("systemctl is-active edgenode-refresh", check=False), "the refresh ends")
+        self.wait_for_refresh()
 
         # The timer does not ask again for a while.
         self.internet.names[COMPANY] = UNUSED_ADDRESS
-        timer = f"TRIGGER_UNIT=edgenode-refresh.timer sh {RELAY}/refresh.sh"
-        self.till.run(timer)
+        self.till.run("touch /run/edgenode-refresh.dns")
+        self.run_timer()
         self.assertEqual(self.addresses(COMPANY), [self.internet.address])
-        self.till.run(f"touch -d '11 minutes ago' /run/edgenode-refresh.dns && {timer}")
+        self.till.run("touch -d '11 minutes ago' /run/edgenode-refresh.dns")
+        self.run_timer()
         self.assertEqual(self.addresses(COMPANY), [UNUSED_ADDRESS])
 
         self.drop_dns()

@@ -38,7 +38,10 @@ print_addresses() {
 keep_addresses() (
     # After a boot, DHCP may not have answered yet.
     grep -qs ^nameserver /etc/resolv.conf || return 0
-    is_recent=$([ "${TRIGGER_UNIT-}" != edgenode-refresh.timer ] || find /run/edgenode-refresh.dns -mmin -10 2>/dev/null)
+    # systemd 252 sets $TRIGGER_UNIT also for later runs that the timer has not started.
+    trigger=$(systemctl show -p LastTriggerUSecMonotonic edgenode-refresh.timer) is_recent=''
+    [ "$trigger" = "$(cat /run/edgenode-refresh.trigger 2>/dev/null)" ] || is_recent=$(find /run/edgenode-refresh.dns -mmin -10 2>/dev/null)
+    echo "$trigger" >/run/edgenode-refresh.trigger
     [ "$is_recent" ] || touch /run/edgenode-refresh.dns
     can_ask_dns || set -- ''
     lines=$(for name in $(printf '%s\n' "$1" | sed 's/:.*//' | sort -u); do print_addresses "$name" & done | sort -s -k 2,2)
