@@ -7,6 +7,7 @@ expression, which is searched in names such as "package, Debian 13, podman, sign
 import json
 import os
 import re
+import subprocess
 import time
 import unittest
 from collections import namedtuple
@@ -129,6 +130,8 @@ class Comparison(unittest.TestCase):
         if system.has_newest_docker:
             machine.run(f"mount --bind {NEW_DOCKER}/usr/sbin/dockerd /usr/sbin/dockerd && mount --bind {NEW_DOCKER}/usr/bin/docker /usr/bin/docker")
         if system.image != DEBIAN_12.image:
+            # docker 26 insists on this setting, which is read-only inside the machine.
+            subprocess.run(["nsenter", "-t", machine.pid, "-n", "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward"], check=True)
             classic = {"features": {"containerd-snapshotter": False}, "storage-driver": "vfs"} if system.clients[0] == CLASSIC else {}
             machine.run("cat >/etc/docker/daemon.json", json.dumps(NEW_DOCKER_SETTINGS | classic))
         machine.run(f"ln -s {GO}/bin/go /usr/bin/go && systemctl start docker")

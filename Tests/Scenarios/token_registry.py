@@ -13,7 +13,7 @@ import threading
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
-from upstreams import Registry, error
+from upstreams import Registry, digest_of, error
 
 TOKEN_HOST = "auth.vendor.example"
 
@@ -89,7 +89,10 @@ class TokenRegistry(Registry):
             self.uploads[url.path] = self.uploads.get(url.path, b"") + request.body
             return 202, {"Location": url.path, "Range": f"0-{len(self.uploads[url.path]) - 1}"}, b""
         request.body = self.uploads.pop(url.path, b"") + request.body
-        return super().answer(request)
+        status, headers, body = super().answer(request)
+        if status == 201:
+            headers["Docker-Content-Digest"] = digest_of(request.body)
+        return status, headers, body
 
 
 class ProxyTo(socketserver.ThreadingTCPServer):
