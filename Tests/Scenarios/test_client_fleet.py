@@ -6,7 +6,12 @@ import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from client_nodes import OPEN_TO_CLIENTS, ClientNodeScenario, data_directory, member_in_use
+from client_nodes import (
+    OPEN_TO_CLIENTS,
+    ClientNodeScenario,
+    data_directory,
+    member_in_use,
+)
 from harness import ROOT, basic, token, token_table, wait_until
 from layer_updates import Link
 from requirements import LATEST, needs_latest
