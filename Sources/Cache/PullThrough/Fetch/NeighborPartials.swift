@@ -64,7 +64,7 @@ final class NeighborPartials: Sendable {
                     if let holder {
                         await Self.waitUntil(holder, outpaces: partial, ingest, download.coordinator.meter)
                     } else if let challenge = ServerChallenge(to: Body(partial), in: download) {
-                        _ = await challenge.wait { ingest.presentCount }
+                        _ = await challenge.wait(for: ingest) { ingest.presentCount }
                     } else {
                         try? await OneShot<Void>().value()
                     }
