@@ -187,7 +187,7 @@ class Outages(Site):
         self.hq.command("site", "remove", "oslo")
         self.assert_pulls(docker, "vendor/agent:2", LOGIN)
         self.registry.down = True
-        self.assertRegex(self.expect(docker.manifest("open/tool:2"), 404).body.decode(), f"the site's edgenode: .*; {NAME}")
+        self.assertRegex(self.expect(docker.manifest("open/tool:2"), 404).body.decode(), r"the site's edgenode: .*; \S+example cannot be reached")
 
     @needs_root
     def test_a_caller_behind_a_router_needs_a_login_for_an_internal_registry(self):

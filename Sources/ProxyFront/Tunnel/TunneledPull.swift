@@ -39,8 +39,9 @@ struct TunneledPull: Sendable {
     /// Returns whether the client gets a response of the node whatever the registry would say.
     static func isFinal(_ response: Response) -> Bool {
         switch response.status.code {
+        // After a 400, the registry might understand another spelling of a name that the policy denies.
         // 429 comes from `access.request_rate`.
-        case ..<400, 412, 416, 429: true
+        case ...400, 412, 416, 429: true
         case 403: PolicyDenial.isStated(in: response.errorBytes)
         default: false
         }
