@@ -15,7 +15,7 @@ from client_nodes import (
 from harness import ROOT, basic, token, token_table, wait_until
 from layer_updates import Link
 from requirements import LATEST, needs_latest
-from rollouts import FAST, key_of, progress, site_of
+from rollouts import FAST, key_of, site_of
 from runners import start_runner
 from test_second_node import NodesScenario
 from upstreams import Image
@@ -52,7 +52,8 @@ class FleetScenario(ClientNodeScenario):
 
     def reaches(self, state, detail="", site="shop"):
         def found():
-            now = progress(self.hq, site)
+            sites = json.loads(self.hq.ask("GET", "/api/v1/fleet", self.login).body)["sites"]
+            now = next(entry for entry in sites if entry["name"] == site)["rollouts"].get("till", {})
             return now.get("state") == state and detail in now.get("detail", "")
 
         try:
