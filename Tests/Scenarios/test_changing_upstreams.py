@@ -65,7 +65,7 @@ class Deletions(Scenario):
 
     def test_a_cached_module_outlasts_its_upstream(self):
         proxy = self.serve(ModuleProxy())
-        node = self.node(f'sumdb = []\n[go]\nupstreams = "{proxy.url}"\n')
+        node = self.node(f'[go]\nupstreams = "{proxy.url}"\n')
         self.expect(node.ask("GET", "/example.com/held/@v/v1.0.0.zip"), 200)
         proxy.hook = lambda request: (410, {"Content-Type": "text/plain"}, b"not found: repository not found")
         self.assertEqual(self.expect(node.ask("GET", "/example.com/held/@v/list"), 200).body, b"v1.0.0\n")
