@@ -124,6 +124,11 @@ package final class ClientNodeAuthority: ClientNodeLogins {
     }
 
     func verify(_ token: String) throws(ClientRequestFailure) -> (login: ClientLogin, at: MemberStanding) {
+        if case .failure(let obstacle) = state.withLock({ $0.standing }), obstacle.lacksSecret {
+            throw ClientRequestFailure(
+                status: .unauthorized,
+                description: "this node has no client nodes; use the nodes of the client node's site")
+        }
         let standing = try standing()
         do {
             return (try standing.rules.verify(login: token), standing)

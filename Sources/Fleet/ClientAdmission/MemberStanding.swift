@@ -9,6 +9,8 @@ struct MemberStanding: Sendable {
     /// The reason why the node has no client nodes, with the remedy.
     struct Obstacle: Error, Sendable {
         let reason: String
+        /// Whether the node has no secret for client nodes at all, so that no login can be meant for it.
+        var lacksSecret = false
     }
 
     /// The most members, and the most removed members, that a profile lists.
@@ -37,21 +39,24 @@ struct MemberStanding: Sendable {
         do throws(Obstacle) {
             if let enrollment = configuration.enrollment { return .success(try MemberStanding(enrollment)) }
             guard !configuration.mode.isClientNode else {
-                throw Obstacle(reason: "this node is a client node itself; use one of its site's nodes")
+                throw Obstacle(
+                    reason: "this node is a client node itself; use one of its site's nodes",
+                    lacksSecret: true)
             }
             if let failure = configuration.enrollmentFailure { throw Obstacle(reason: "\(failure)") }
             if configuration.mode.cluster.list != nil {
                 throw Obstacle(
                     reason:
                         "a cluster with [[cluster.member]] tables has no revocation list, so it could not remove a client "
-                        + "node; use the client script, or form the cluster with: sudo edgenode cluster init --start"
+                        + "node; use the client script, or form the cluster with: sudo edgenode cluster init --start",
+                    lacksSecret: true
                 )
             }
             guard let cluster else {
                 throw Obstacle(
                     reason:
                         "client nodes need a cluster, which may have a single node, and this node is in none; "
-                        + configuration.mode.standaloneRemedy)
+                        + configuration.mode.standaloneRemedy, lacksSecret: true)
             }
             return .success(try await MemberStanding(of: key, configuration, gossip: cluster.gossip))
         } catch {
