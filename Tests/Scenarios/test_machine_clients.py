@@ -10,7 +10,7 @@ import tempfile
 import tomllib
 from pathlib import Path
 
-from client_nodes import data_directory, problems
+from client_nodes import ClientNodeScenario, data_directory, problems
 from harness import PROGRAM, ROOT, Scenario, wait_until
 from machines import Machine
 from networks import isolate
@@ -250,6 +250,28 @@ class Files(RootScenario):
         self.edge.start()
         wait_until(lambda: "local_client_unsupported" in problems(self.edge), "the node reads the result")
         self.assertNotIn("local_restart_pending", problems(self.edge))
+
+
+class HeadOffice(RootScenario, ClientNodeScenario):
+    def test_it_shows_a_tills_failure_until_that_is_repaired(self):
+        self.head_office()
+        token, till = self.enrolled_site(), self.new_till()
+        till.environment["EDGENODE_NODE_LISTEN"] = self.address
+        root = self.root({"usr/bin/podman": "", "etc/containers/registries.conf": "[[registry]\n"})
+        before = tree(root)
+        planned = till.command("join", "-", "--dry-run", "--root", root, stdin=token, check=False)
+        self.assertEqual((planned.returncode, tree(root)), (73, before), planned.stderr)
+        self.assertIn("registries.conf is not valid TOML", till.command("join", "-", "--root", root, stdin=token, check=False).stderr)
+        self.start_till(till)
+
+        def is_shown():
+            return "podman is not fully configured" in self.hq.command("site", "show", "shop", check=False).stdout
+
+        wait_until(is_shown, "the head office shows the failure")
+        self.add(root, {"etc/containers/registries.conf": ""})
+        self.clients("update", root)
+        self.assertIn("docker.io", mirrors(root / DROP_IN))
+        wait_until(lambda: not is_shown(), "the problem ends")
 
 
 class PowerCuts(RootScenario):
