@@ -114,7 +114,9 @@ extension NodeConfiguration {
             if !upstream.isParent, credentials.credential(for: upstream.base) != nil {
                 modules.logins.insert(upstream)
             }
-            modules.takesPrivate[upstream] = takesPrivate(upstream)
+            // The fallback of a client node gets the site's private names only if its table says so.
+            let isFallback = mode.isClientNode && !upstream.isParent
+            modules.takesPrivate[upstream] = takesPrivate(upstream) ?? (isFallback ? false : nil)
         }
         modules.git = go.git
         (modules.hosted, modules.workFolder) = (go.hosted, node.dataDirectory)
