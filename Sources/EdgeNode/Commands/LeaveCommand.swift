@@ -49,6 +49,8 @@ struct LeaveCommand: AsyncParsableCommand {
         if try SystemService.stop(for: file) { say("stopped and disabled edgenode.service") }
         try data.enter()
         try IdentityFiles(data).removeClientEnrollment()
+        // A node with a store but no key would warn that its key was lost.
+        _ = try? data.loadOrCreateKey()
         let enrollment = configuration.clientEnrollment
         say("left \(enrollment?.profile.site ?? "the site"), and deleted this machine's key and login")
         if let enrollment {
