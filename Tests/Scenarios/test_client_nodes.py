@@ -307,7 +307,8 @@ class Resources(Tills):
         self.assertEqual(digest_of(self.expect(till.ask("GET", "/example.com/large/@v/v1.0.0.zip"), 200).body), digest_of(large))
         self.pull(till, *self.publish("nginx"))
         print(f"peak memory: {idle} MiB after the start, {till.peak_memory} MiB after the pulls")
-        self.assertLess(till.peak_memory, 128e6 / MIB)
+        # The code of a debug build is much larger than that of a release, which takes 40 MB while it is idle.
+        self.assertLess(till.peak_memory - idle, 60)
         self.assertLessEqual(sum(path.stat().st_blocks * 512 for path in data_directory(till).rglob("*")), 72 * MIB)
 
     @needs_root

@@ -43,6 +43,8 @@ final class SiteNodeConnection: Sendable {
         settings.connectTimeout = timeouts.connectTimeout
         settings.firstByteTimeout = timeouts.firstByteTimeout
         settings.stallTimeout = timeouts.stallTimeout
+        // The buffers of a slow link hold far less of each download in memory. The rate itself is not limited.
+        settings.rate = { 1 << 20 }
         settings.link = link
         settings.parents = [.site]
         settings.pinnedServer = Self.origin(of: address).flatMap {

@@ -102,6 +102,8 @@ extension NodeConfiguration {
         client.proxies = secrets.proxies
         client.certificateAuthorities = upstream.forOwnSources.caFiles + tlsDirectory.authorityFiles
         client.rate = { [rates = bandwidth.rates] in rates.rate(at: .now) }
+        // A client node has little memory, so it uses the buffers of a slow link without being limited to its rate.
+        if mode.isClientNode, bandwidth.rates == BandwidthSchedule() { client.rate = { 1 << 20 } }
         client.userAgent = "edgenode/\(version)"
         return client
     }
