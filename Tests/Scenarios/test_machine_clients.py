@@ -16,6 +16,7 @@ from machines import Machine
 from networks import isolate
 from ports import free_port
 from requirements import needs_root, needs_tools
+from test_client_users import HANG
 
 DAEMON, GO_ENV = "etc/docker/daemon.json", "home/ann/.config/go/env"
 DROP_IN, OWN_HOSTS = "etc/containers/registries.conf.d/zz-edgenode.conf", "etc/containerd/certs.d/b.test/hosts.toml"
@@ -314,10 +315,7 @@ class RealClients(Scenario):
         till.install_program()
         self.offer("docker.io", "a.test")
         till.run("cat >/etc/containerd/config.toml", 'version = 2\n[plugins."io.containerd.grpc.v1.cri".containerd]\nsnapshotter = "native"\n')
-        till.run("""
-            useradd --create-home ann
-            systemctl start edgenode containerd docker && tar -c -T /dev/null | docker import - empty
-            docker run -d --name app --network none -v /usr:/usr -v /usr/lib:/lib -v /usr/lib64:/lib64 empty /usr/bin/sleep 600""")
+        till.run("useradd --create-home ann && useradd --create-home bob && systemctl start edgenode containerd")
 
     def offer(self, *registries):
         tables = "".join(f'[[registry.upstream]]\nname = "{name}"\nurl = "http://10.48.0.1:1"\n' for name in registries)
@@ -338,6 +336,18 @@ class RealClients(Scenario):
     def test_each_client_is_checked_followed_and_restored(self):
         till, listing = self.till, "find /etc /root /home -type f ! -name cluster.toml -exec sha256sum {} + | sort"
         before = till.run(listing)
+        till.run(HANG.format("/home/bob") + " >/dev/null 2>&1")
+        output = self.clients("configure")
+        self.assertRegex(output, "(?s)created /home/ann/.*done: restart containerd.*CRI plugin pulls.*not checked: docker.*/home/bob does not respond")
+        self.assertEqual(till.run("systemctl is-active docker", check=False), "inactive\n")
+        till.run("umount -l /home/bob")
+        self.clients("restore")
+        self.assertEqual(set(before.splitlines()) ^ set(till.run(listing).splitlines()), set())
+
+        till.run("""
+            systemctl start docker && tar -c -T /dev/null | docker import - empty
+            docker run -d --name app --network none -v /usr:/usr -v /usr/lib:/lib -v /usr/lib64:/lib64 empty /usr/bin/sleep 600""")
+        before = till.run(listing)
         self.assertIn("would reload dockerd", self.clients("configure --dry-run", 73))
         self.assertEqual(till.run(listing), before)
 
@@ -351,7 +361,7 @@ class RealClients(Scenario):
         expected = [(client, "docker.io") for client in ("docker", "ctr", "containerd's CRI plugin", "podman")]
         self.assertCountEqual(checked, [*expected, ("docker", "a.test"), ("go", "modules")])
         self.assertEqual(till.run("docker images -q '*/*/check'; ctr -n k8s.io images ls -q; ctr namespaces ls -q | grep edgenode || true"), "")
-        self.assertIn("127.0.0.1:4898|", till.run("su ann -c 'go env GOPROXY'"))
+        self.assertIn("127.0.0.1:4898|", till.run("GOENV=/home/ann/.config/go/env HOME= go env GOPROXY"))
 
         till.run("cat >/etc/containers/policy.json.new", '{"default": [{"type": "reject"}]}')
         till.run("cp /etc/containers/policy.json /tmp && mv /etc/containers/policy.json.new /etc/containers/policy.json")
@@ -368,5 +378,4 @@ class RealClients(Scenario):
 
         till.run("systemctl stop edgenode")
         self.clients("restore")
-        self.assertEqual(set(before.splitlines()) - set(till.run(listing).splitlines()), set())
-        self.assertEqual(till.run("grep -rls 127.0.0.1:489 /etc /root /home || true"), "")
+        self.assertEqual(set(before.splitlines()) ^ set(till.run(listing).splitlines()), set())

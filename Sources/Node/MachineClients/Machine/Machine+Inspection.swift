@@ -12,11 +12,12 @@ extension Machine {
         adoptCopiesOfSkeleton()
         // The snap's dockerd has its own files.
         let hasDockerd = program("dockerd").map { !$0.hasPrefix("/snap/") } ?? false
-        docker = hasDockerd ? inspectDocker() : nil
+        // A service has another PATH than the command that found the clients.
+        let isKnown = task != .configure && records.setup?.clients.contains(.docker) == true
+        docker = hasDockerd || isKnown && runningDockerd() != nil ? inspectDocker() : nil
         let installed = MachineClient.allCases.filter { client in
             client == .docker ? hasDockerd : client.programs.contains { program($0) != nil }
         }
-        // A service has another PATH than the command that found the clients.
         clients = task == .configure ? installed : records.setup?.clients ?? []
     }
 

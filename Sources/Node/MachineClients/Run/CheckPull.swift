@@ -160,7 +160,10 @@ struct CheckPull {
 
     private func pullWithGo(in scratch: String) throws {
         try require("go")
+        // With a HOME, go would leave telemetry files there.
         let variables = [
+            "PATH": machine.searchPath, "GOENV": (environment["HOME"] ?? "") + Machine.goSettingsPath,
+            "GOPATH": scratch,
             "GO111MODULE": "on", "GOTOOLCHAIN": "local", "GOFLAGS": "-modcacherw", "GOWORK": "off",
             "GOCACHE": scratch + "/cache", "GOMODCACHE": scratch + "/modules",
             "GONOSUMDB": "edgenode.invalid",
@@ -172,6 +175,6 @@ struct CheckPull {
                 "env", "--chdir=/", machine.program("go") ?? "go", "list", "-m",
                 "edgenode.invalid/check@v0.0.0-\(tag)",
             ],
-            environment: environment.merging(variables) { $1 }, within: Self.timeout)
+            environment: variables, within: Self.timeout)
     }
 }

@@ -117,7 +117,10 @@ struct SetupRun {
 
     private mutating func check(_ plan: ClientPlan, waiting: [MachineClient]) {
         let due = machine.task == .configure ? machine.clients : machine.records.unverified
-        let checks = plan.checks.filter { due.contains($0.client) && !waiting.contains($0.client) }
+        let checks = plan.checks.filter { check in
+            // ctr reads the files itself, whatever the running containerd has read.
+            due.contains(check.client) && (check.tool == .ctr || !waiting.contains(check.client))
+        }
         if report.changed { machine.inspect() }
         // dockerd applies a reload a moment after the signal.
         for _ in 1...20 where DaemonActions.lacksMirror(of: plan, on: machine) {
