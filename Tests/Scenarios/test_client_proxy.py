@@ -7,9 +7,11 @@ import random
 import re
 import signal
 import socket
+import ssl
 import subprocess
 import tempfile
 import threading
+from contextlib import suppress
 from pathlib import Path
 
 from harness import PROGRAM, ROOT, Scenario, basic, wait_until
@@ -149,12 +151,21 @@ class Mirror(ProxyScenario):
         self.assertIn("another user's program listens", (self.root / "log").read_text())
 
     def test_tls_goes_to_the_nodes_of_a_replaced_relay(self):
-        site = self.serve(Server(lambda connection: connection.sendall(connection.recv(5) + b" from the site"), OTHER))
+        site = self.serve(Server(lambda connection: connection.sendall(connection.recv(4096)[:1] + b" from the site"), OTHER))
         self.write("run/edgenode-proxy.nodes", f"{REGISTRY}:1\n{site.address}\n")
         self.start()
+        self.assertEqual(self.reply_to_hello("localhost"), b"\x16 from the site")
+        self.assertEqual(self.reply_to_hello("127.0.0.1"), b"", "podman would bypass the local node")
+
+    def reply_to_hello(self, server_name):
+        hello = ssl.MemoryBIO()
+        with suppress(ssl.SSLWantReadError):
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), hello, server_hostname=server_name).do_handshake()
         connection = self.connect(self.mirror_port, KIOSK_USER)
-        connection.sendall(b"\x16\x03\x01\x00\x00")
-        self.assertEqual(read_all(connection), b"\x16\x03\x01\x00\x00 from the site")
+        connection.sendall(hello.read())
+        with suppress(ConnectionResetError):
+            return read_all(connection)
+        return b""
 
 
 class HungNode(ProxyScenario):

@@ -4,6 +4,8 @@ import Upstream
 /// Serves the port that all clients of the machine use as their mirror.
 struct MirrorPort: Sendable {
     private static let tlsHandshake: UInt8 = 0x16
+    /// The entry for `localhost` in a ClientHello's server name extension (RFC 6066, section 3).
+    private static let relayServerName: [UInt8] = [0, 0, 9] + "localhost".utf8
     private static let requestTimeout = Duration.seconds(30)
     /// This is long enough for one lost SYN packet.
     private static let relayTimeout = Duration.milliseconds(1300)
@@ -15,9 +17,10 @@ struct MirrorPort: Sendable {
 
     /// Blocks until the connection has ended.
     func serve(_ client: StreamSocket, _ settings: ProxySettings?) {
-        guard let first = try? client.peek(until: .now + Self.requestTimeout) else { return }
-        if first == Self.tlsHandshake {
-            relay(client)
+        guard let input = try? client.peek(until: .now + Self.requestTimeout) else { return }
+        if input.first == Self.tlsHandshake {
+            // podman tries TLS first at the mirror's IP address, and uses plain HTTP when the connection is closed.
+            if input.contains(Self.relayServerName) { relay(client) }
         } else if let settings, let server = node.connect(settings) {
             SocketPump.run(client: client, server: server) { node.isHung(settings) }
         } else {

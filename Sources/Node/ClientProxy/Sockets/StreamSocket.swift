@@ -122,9 +122,9 @@ struct StreamSocket: Sendable {
         }
     }
 
-    /// Returns the next byte without consuming it.
-    func peek(until deadline: Deadline) throws(Failure) -> UInt8 {
-        try receiveByte(flags: Int32(MSG_PEEK), until: deadline)
+    /// Waits for input, and returns its beginning without consuming it.
+    func peek(until deadline: Deadline) throws(Failure) -> [UInt8] {
+        try receive(upTo: 4096, flags: Int32(MSG_PEEK), until: deadline)
     }
 
     /// Reads the head of an HTTP message including its empty line, and no byte after it.
@@ -139,7 +139,7 @@ struct StreamSocket: Sendable {
         var message: [UInt8] = []
         while !isComplete(message) {
             guard message.count < Self.messageLimit else { throw .tooLong }
-            message.append(try receiveByte(flags: 0, until: deadline))
+            message += try receive(upTo: 1, flags: 0, until: deadline)
         }
         return message
     }
@@ -166,11 +166,11 @@ struct StreamSocket: Sendable {
         return socket
     }
 
-    private func receiveByte(flags: Int32, until deadline: Deadline) throws(Failure) -> UInt8 {
-        var byte: UInt8 = 0
+    private func receive(upTo limit: Int, flags: Int32, until deadline: Deadline) throws(Failure) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: limit)
         while true {
-            let count = recv(descriptor, &byte, 1, flags)
-            if count == 1 { return byte }
+            let count = recv(descriptor, &bytes, limit, flags)
+            if count > 0 { return Array(bytes[..<count]) }
             if count == 0 { throw .closed }
             try retry(after: POLLIN, until: deadline)
         }
