@@ -7,8 +7,10 @@ import subprocess
 from contextlib import closing
 
 from client_nodes import OPEN_TO_CLIENTS, ClientNodeScenario, data_directory
+from client_nodes import enrollment as client_enrollment
 from client_protocol import JOIN, NODE_REPORT, SELF, SimulatedTill, Token, base64url
 from harness import PROGRAM, ROOT, wait_until
+from ports import free_port
 from requirements import LATEST, needs_latest
 from rollouts import fleet, key_of
 from sites import ask_tls
@@ -254,6 +256,23 @@ class SiteAddedAgain(SiteAuthorityScenario):
         self.assertFalse(till.trusts(member))
         self.refuses(new.ask(member, "GET", APP, headers={"Authorization": till.login}), 401, "site token shop --client")
         self.refuses(new.join(old, member), 403, "another site")
+
+
+class HeadOfficeRunners(AuthorityScenario):
+    def test_a_runner_joins_the_head_office_and_follows_two_rotations(self):
+        hq = self.head_office(self.upstream_table())
+        self.assertRegex(hq.command("tls", "show").stdout, r"cluster init --start\n  sudo edgenode cluster invite --client\n")
+        hq.stop()
+        hq.environment["EDGENODE_CLUSTER_LISTEN"] = f"127.0.0.1:{free_port()}"
+        hq.command("cluster", "init", "--start")
+        hq.start()
+        runner = self.till(hq.command("cluster", "invite", "--client").stdout, "runner-1")
+        for _ in range(2):
+            tag = client_enrollment(runner)["profile"]["tag"]
+            hq.command("cluster", "rotate")
+            wait_until(lambda tag=tag: client_enrollment(runner)["profile"]["tag"] != tag, "the runner has renewed its login")
+        self.assertEqual(self.expect(runner.ask("GET", APP), 200).body, IMAGE.manifest)
+        self.assertIn("edgenode-office-", hq.command("setup", "--add-node", "127.0.0.2").stdout)
 
 
 class Released(SiteAuthorityScenario):

@@ -7,6 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from api_server import MERGE, APIServer, chart_object
+from client_protocol import SimulatedTill, Token
 from cluster import copy_data, trust
 from harness import ROOT, Node, wait_until
 from ports import free_network, free_port
@@ -91,6 +92,17 @@ class PodCluster(SiteScenario):
             wait_for(lambda n=node: [p["state"] for p in report(n).get("peers", [])].count("alive") == len(nodes) - 1, "peers are alive")
         (cluster,) = {report(node)["cluster"] for node in nodes}
         return cluster
+
+    def test_any_pod_admits_and_removes_client_nodes(self):
+        one, two = self.pod(1), self.pod(2)
+        self.formed(one, two)
+        self.assertIn("node.listen", two.command("cluster", "invite", "--client", check=False).stderr)
+        token = Token(two.command("cluster", "invite", "--client", "--address", f"127.0.0.1:{one.port}").stdout)
+        till = SimulatedTill("runner-1")
+        self.expect(till.join(token, one), 200)
+        self.expect(till.report(one), 200)
+        two.command("cluster", "revoke", "runner-1")
+        wait_until(lambda: till.refresh(one).status == 410, "the other pod refuses the client node")
 
     def test_pods_form_one_cluster_that_outlives_the_secret_and_the_api(self):
         nodes = [self.pod(number, start=False) for number in (1, 2, 3)]
