@@ -30,6 +30,7 @@ SCENARIOS = {
     "bucket": ["test_bucket.OneNode.test_the_first_layout_opens"],
     "bucket-owners": ["test_bucket_owners.Owners.test_the_first_layout_with_owners_opens"],
     "client-enrollment": ["test_client_nodes.StoredEnrollment.test_the_released_format_opens_and_survives_damage"],
+    "client-link": ["test_client_node_link.Released"],
     "client-lists": ["test_client_fleet.StoredLists"],
     "client-names": ["test_site_names.Names.test_released_names_and_certificates_apply"],
     "client-proxy": ["test_client_proxy.Docker.test_the_first_format_of_the_settings_is_read"],

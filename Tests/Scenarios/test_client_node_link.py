@@ -2,18 +2,20 @@
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 
 from client_nodes import (
     OPEN_TO_CLIENTS,
     ClientNodeScenario,
+    data_directory,
     enrollment,
     member_in_use,
     problems,
 )
 from cluster import status
-from harness import ROOT, wait_until
+from harness import ROOT, token, token_table, wait_until
 from requirements import LATEST, needs_latest
 from rollouts import fleet, hours, pins, progress
 from runners import start_runner
@@ -22,7 +24,7 @@ from test_site_diagnostics import ask, messages, states
 from upstreams import Image
 
 RELEASED = ROOT / "Tests/Data/releases/client-link"
-HOSTED = '[[registry.hosted]]\nname = "site"\npush = ["anyone"]\n'
+HOSTED = '[registry]\nhosts = ["edge.test"]\n[[registry.hosted]]\nname = "site"\npush = ["anyone"]\n'
 IMAGES = [Image(f"build {number}") for number in range(1, 5)]
 
 
@@ -128,7 +130,7 @@ class EnrolledSite(LinkScenario):
         self.assertIn(f"serving url=http://127.0.0.1:{till.port}", messages(answer))
         self.assertNotIn(enrollment(till)["profile"]["login"], json.dumps(answer))
 
-        changes = ["log.level=debug", "store.capacity=500 GiB", "bandwidth.rate=1 kbit/s"]
+        changes = ["log.level=debug", "store.capacity=500 GiB", "bandwidth.rate=8 kbit/s"]
         hq.command("site", "config", "shop", *(word for change in changes for word in ("--set", change)))
         wait_until(lambda: "applied the head office's settings" in till.log, "the till has confirmed the settings")
         self.assertIn('"debug"', setting(till, "level"))
@@ -156,13 +158,30 @@ class SeedList(LinkScenario):
         wait_until(lambda: not rollouts(till), "the till has dropped the rollout")
 
     def test_a_till_learns_only_of_content_that_it_may_pull(self):
-        till = self.till(self.seed_list_site(more=HOSTED))
+        till = self.till(self.seed_list_site(more=HOSTED.replace("anyone", "token:ci") + token_table("ci")))
+        self.members[0].ci = token("ci")
         self.release(1, signer=self.members[0], name="tools")
         self.release(1, signer=self.members[0])
         start_runner(self, till)
-        self.waits(till, "may not pull")
+        wait_until(lambda: "rollout_failed" in problems(till), "the rollout has failed on the till")
+        self.assertIn("may not pull", till.command("rollout", "status", "till", check=False).stdout)
         self.assertEqual((list(rollouts(till)), runs(till)), (["till"], []))
-        self.assertIn("rollout_failed", problems(till))
+
+
+class Released(LinkScenario):
+    def test_the_stored_formats_open(self):
+        till = self.till(self.seed_list_site())
+        (member,) = self.members
+        for node, folder in (member, "member"), (till, "till"):
+            node.stop()
+            shutil.copytree(RELEASED / folder, data_directory(node), dirs_exist_ok=True)
+        file = data_directory(till) / "fleet/releases.json"
+        file.write_text(json.dumps(json.loads(file.read_text()) | {"enrollment": enrollment(till)["id"]}))
+        for node in member, till:
+            node.start()
+            self.assertNotRegex(node.log, "failed to read|corrupt")
+        stored = rollouts(till)["till"]
+        self.assertEqual((stored["state"], stored["active_revision"], stored["run"]["state"]), ("waiting", 1, "succeeded"))
 
 
 class Slow(LinkScenario):
@@ -240,12 +259,12 @@ class Slow(LinkScenario):
     @needs_latest
     def test_a_till_uses_the_new_member_beside_one_of_release_0_5_0(self):
         hq = self.head_office()
-        token = self.enrolled_site()
+        client_token = self.enrolled_site()
         old = self.member("shop-old")
         old.program = LATEST
         old.command("join", self.site("token", "shop")["token"])
         old.start()
-        till = self.till(token)
+        till = self.till(client_token)
         start_runner(self, till)
         self.release(1)
         self.has_run(till, 1)
