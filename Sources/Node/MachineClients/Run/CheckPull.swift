@@ -149,9 +149,14 @@ struct CheckPull {
                 within: Self.timeout)
             return
         }
-        let tool = [
+        var tool = [
             name, "--root", scratch + "/root", "--runroot", scratch + "/run", "--storage-driver", "vfs",
         ]
+        // podman 4 and later would leave lock files in /etc.
+        let networkOption = "--network-config-dir"
+        if (try? machine.run([name, "--help"], environment: environment))?.contains(networkOption) == true {
+            tool += [networkOption, scratch + "/networks"]
+        }
         do { try machine.run(tool + ["images"], environment: environment, within: Self.timeout) } catch {
             throw Unavailable(reason: "it does not start (\(error))")
         }
