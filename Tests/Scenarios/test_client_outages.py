@@ -1,7 +1,8 @@
 """After the client script, a till still works when the DNS, the relay or the nodes fail (docs/clients.md)."""
 
 import json
-import time
+import re
+import subprocess
 
 from harness import wait_until
 from internet import Internet
@@ -26,8 +27,17 @@ class Outages(ShopScenario):
         self.till.run("cat >/etc/resolv.conf", f"nameserver {self.internet.address}\nnameserver 198.51.100.52\nsearch corp.example\n")
         self.till.run("cat >/usr/local/share/ca-certificates/internet.crt", self.internet.certificate)
 
+    def nft(self, commands):
+        return subprocess.check_output(["nsenter", "-t", self.till.pid, "-n", "/usr/sbin/nft", commands], text=True)
+
     def drop_dns(self):
-        self.till.run("nft 'add table ip dead; add chain ip dead out { type filter hook output priority 0; }; add rule ip dead out ip daddr != 127.0.0.0/8 udp dport 53 drop'")
+        """Drops the answers, and counts the queries."""
+        self.nft("""add table ip dns
+            add chain ip dns in { type filter hook input priority 0; }; add rule ip dns in iifname eth0 udp sport 53 drop
+            add chain ip dns out { type filter hook output priority 0; }; add rule ip dns out oifname eth0 udp dport 53 counter""")
+
+    def queries(self):
+        return int(re.search(r"packets (\d+)", self.nft("list chain ip dns out"))[1])
 
     def wait_for_refresh(self):
         wait_until(lambda: "activating" not in self.till.run("systemctl is-active edgenode-refresh", check=False), "the refresh ends")
@@ -73,9 +83,10 @@ class Outages(ShopScenario):
         for step in "true", "systemctl start edgenode-refresh && systemctl restart docker":
             self.till.run(step)
             for client, registry in ("docker", COMPANY), ("docker", "docker.io"), ("podman", COMPANY), ("containerd", COMPANY):
-                start = time.monotonic()
+                earlier = self.queries()
                 self.pull(client, registry)
-                self.assertLess(time.monotonic() - start, 5, client)
+                self.assertEqual(self.queries(), earlier, client)
+        self.assertGreater(self.queries(), 0)
         self.assertEqual(self.addresses(COMPANY), [UNUSED_ADDRESS])
 
         own = f"192.168.1.202 {COMPANY}\n"
@@ -109,6 +120,19 @@ class Outages(ShopScenario):
             self.assertEqual(self.refresh(), "ok")
             till.run(f"! grep -q 'prefix.*{LATER}' /etc/containers/registries.conf.d/edgenode.conf && ! grep -q {LATER} {RELAY}/tunnels")
 
+        with self.subTest("a rollout needs a registry that bypasses the nodes"):
+            hosted = f"{self.hq.place.address}:4890"
+            till.run("mkdir ~/.docker && cat >~/.docker/config.json", json.dumps({"auths": {hosted: {"auth": self.hq.ci.split()[1]}}}))
+            till.run(f"touch /etc/docker/certs.d/{hosted}/client.cert")
+            self.assertEqual(self.refresh(), "ok")
+            till.run(f"cd /etc/docker/certs.d/{hosted} && rm client.cert && curl -fsSk https://{hosted}/client-config/ca.crt >own.crt")
+            till.run(f"tar -c context | docker import - {hosted}/site/app:1 && docker push {hosted}/site/app:1")
+            self.hq.command("rollout", "create", "app", "--from", self.hq.write("images.txt", "site/app:1\n"), "--to", "oslo")
+            till.run(f"touch /etc/docker/certs.d/{hosted}/client.cert")
+            wait_until(lambda: f"docker pulls {hosted} without the nodes" in self.refresh(check=False), "the refresh fails")
+            till.run(f"rm /etc/docker/certs.d/{hosted}/client.cert")
+            self.assertEqual(self.refresh(), "ok")
+
         with self.subTest("a stopped socket is started, or else reported"):
             till.run("systemctl stop edgenode-relay.socket edgenode-relay-proxy.socket")
             self.assertEqual(self.refresh(), "ok")
@@ -121,11 +145,12 @@ class Outages(ShopScenario):
             self.assertEqual(self.refresh(), "ok")
 
         with self.subTest("the snap"):
+            till.run(f"rm /etc/docker/certs.d/{LATER}/client.cert")
             till.run("mkdir -p /snap/bin && touch /snap/bin/docker")
             self.assertRegex(till.run(f"{self.first.client_command} | sh || echo status $?"), r"(?s)the docker snap is not configured.*status 73")
 
         with self.subTest("only settings"):
-            till.run("rm /snap/bin/docker && sh /var/lib/edgenode-client/uninstall.sh")
+            till.run(f"rm /snap/bin/docker /etc/docker/certs.d/{hosted}/own.crt && sh /var/lib/edgenode-client/uninstall.sh")
             self.assertIn("checked: docker pulls docker.io", till.run(f"{self.first.client_command}?settings-only=yes | sh"))
             self.assertEqual(till.run("find /etc/systemd /run/systemd -name '*edgenode*'; docker info --format '{{.HTTPSProxy}}'").strip(), "")
 
