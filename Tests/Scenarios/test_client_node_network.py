@@ -48,7 +48,8 @@ class NewAddresses(Switch):
         self.cluster(members)
         token = members[0].command("cluster", "invite", "--client").stdout
         till = self.machine("till-1", "10.9.0.50")
-        till.command("join", "-", "--no-configure", stdin=token)
+        # Nothing listens there, and the site's nodes are never reached through a proxy.
+        till.command("join", "-", "--no-configure", "--proxy", "http://10.9.0.254:3128", stdin=token)
         till.start()
         self.publish(members[0], "v1.0.0")
         wait_until(lambda: self.versions(till)[0] == ["v1.0.0"] and len(enrollment(till)["addresses"]) == 3, "the till knows all members")

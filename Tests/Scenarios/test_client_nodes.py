@@ -5,8 +5,11 @@ import json
 import random
 import shutil
 import signal
+import threading
+import time
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
+from urllib.request import urlopen
 
 from checksum_database import NAME, ChecksumDatabase
 from client_nodes import (
@@ -263,6 +266,8 @@ class SeveralMembers(Tills):
         client_token = self.enrolled_site("shop", 3)
         self.use_each_member(client_token, pull)
         till = self.till(client_token, "till-2", self.public)
+        records = data_directory(next(member for member in self.members if member.port == member_in_use(till))) / "fleet/clients.json"
+        wait_until(lambda: records.exists() and "linux/" in records.read_text(), "the member has recorded the till's platform")
         hq.stop()
         self.expect(till.ask("GET", "/example.com/public/@v/v1.0.0.zip"), 200)
         # The client then asks the registry itself, with its own login.
@@ -287,6 +292,52 @@ class SeveralMembers(Tills):
         self.assertIn("upgrade the site's nodes if they run release 0.5.0", result.stderr)
 
 
+class Outages(Tills):
+    def test_a_download_resumes_at_another_member(self):
+        till = self.till(self.seed_list_site(2, self.public))
+        wait_until(lambda: len(enrollment(till)["addresses"]) == 2, "the till knows both members")
+        image = Image("large", random.Random(1).randbytes(24 * MIB))
+        self.hub.add("library/large", "1", image)
+        for member in self.members:
+            self.pull(member, "library/large", "1", image)
+        # The till reads a layer that it cannot store no faster than its client does.
+        till.stop()
+        till.environment["EDGENODE_STORE_RESERVED_FREE"] = "1000 TiB"
+        self.start_till(till)
+        with urlopen(f"{till.url}/v2/library/large/blobs/{image.layer_digest}") as response:
+            start = response.read(MIB)
+            frozen = member_in_use(till)
+            next(member for member in self.members if member.port == frozen).process.send_signal(signal.SIGSTOP)
+            self.assertEqual(digest_of(start + response.read()), image.layer_digest)
+        self.assertNotEqual(member_in_use(till), frozen)
+
+    def test_cached_images_do_not_wait_for_a_silent_registry(self):
+        till = self.till(self.seed_list_site(1, self.public), more=self.public + '[upstream]\nfirst_byte_timeout = "1h"\n')
+        images = [self.publish(name) for name in ("nginx", "redis", "alpine")]
+        for image in images:
+            self.pull(till, *image)
+        self.members[0].stop()
+        released = threading.Event()
+        self.addCleanup(released.set)
+        self.hub.hook = lambda request: released.wait() and None
+        for image in images:
+            start = time.monotonic()
+            self.pull(till, *image)
+            print(f"the pull took {time.monotonic() - start:.2f} s")
+            self.assertLess(time.monotonic() - start, 5)
+
+    def test_public_modules_outside_the_scope_come_from_the_upstream(self):
+        # All modules that the head office gets with a login are private there.
+        closed = self.serve(ModuleProxy())
+        secret = self.node().write("token", "secret")
+        self.head_office(f'[go]\nupstreams = "{closed.url}"\n[[go.upstream]]\nurl = "{closed.url}"\ntoken_file = "{secret}"\n')
+        closed.hook = lambda request: None if request.headers["Authorization"] else (401, {}, b"")
+        till = self.till(self.enrolled_site("shop", 1, "--scope", "rollouts", more="[go]\n"), more=self.go)
+        self.assertIn(b"outside the scope", self.members[0].ask("GET", "/example.com/public/@v/v1.0.0.mod").body)
+        for file in "list", "v1.0.0.mod", "v1.0.0.zip":
+            self.expect(till.ask("GET", f"/example.com/public/@v/{file}"), 200)
+
+
 class Resources(Tills):
     def test_content_larger_than_the_store_passes_in_little_memory(self):
         content = random.Random(1).randbytes(100 * MIB)
@@ -307,8 +358,7 @@ class Resources(Tills):
         self.assertEqual(digest_of(self.expect(till.ask("GET", "/example.com/large/@v/v1.0.0.zip"), 200).body), digest_of(large))
         self.pull(till, *self.publish("nginx"))
         print(f"peak memory: {idle} MiB after the start, {till.peak_memory} MiB after the pulls")
-        # The code of a debug build is much larger than that of a release, which takes 40 MB while it is idle.
-        self.assertLess(till.peak_memory - idle, 60)
+        self.assertLess(till.peak_memory, 128e6 / MIB)
         self.assertLessEqual(sum(path.stat().st_blocks * 512 for path in data_directory(till).rglob("*")), 72 * MIB)
 
     @needs_root
