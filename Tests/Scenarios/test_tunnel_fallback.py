@@ -8,12 +8,12 @@ import signal
 import ssl
 from urllib.parse import urlencode
 
+from client_nodes import ClientNodeScenario
 from full_stores import data_directory
 from harness import ROOT, Reply, Scenario, basic, token, token_table, wait_until
 from networks import isolate
 from requirements import needs_root
 from rollouts import site_of
-from sites import SiteScenario
 from test_registry_tunnel import settings_of
 from token_registry import TOKEN_HOST, Certificate, ProxyTo, TokenRegistry
 from upstreams import Image, Registry, digest_of
@@ -68,6 +68,12 @@ class RealRegistry(Scenario):
         for name, image in self.images.items():
             self.registry.add(*name.split(":"), image)
 
+    def save_docker_settings(self, node, **changes):
+        """Does the part of `edgenode clients configure`, and returns the dockerd of the node's machine."""
+        settings = {**json.loads(FIXTURE.read_text()), "earlierProxy": self.proxy.url, **changes}
+        node.write("settings", json.dumps(settings)).replace(data_directory(node) / FIXTURE.name)
+        return Docker(node, settings["authorityCertificate"], secret=settings["secret"])
+
     def assert_pulls(self, docker, name, login=None, **options):
         repository, image = name.partition(":")[0], self.images[name]
         self.assertEqual(self.expect(docker.manifest(name, login, **options), 200).body, image.manifest)
@@ -82,7 +88,7 @@ class RealRegistry(Scenario):
         return result
 
 
-class Site(RealRegistry, SiteScenario):
+class Site(RealRegistry, ClientNodeScenario):
     def open_shop(self):
         """The head office reaches only the repository `pos` of the registry, which it rolls out."""
         self.start_registry()
@@ -169,6 +175,18 @@ class Member(Site):
             wait_until(lambda: self.failed_pulls().get(f"{NAME}/vendor/agent:1") == "pull_outside_scope", "the head office lists the pull")
             self.assertNotIn(f"{NAME}/open/tool:1", self.failed_pulls())
 
+        with self.subTest("a client node does the same for its own dockerd"):
+            till = self.till(self.site("token", "oslo", "--client")["token"])
+            local = self.save_docker_settings(till, registryAuthorities={NAME: self.certificate.pem})
+            self.assert_unasked(lambda: self.assert_pulls(local, "pos:1"))
+            self.assert_pulls(local, "vendor/agent:2", LOGIN)
+            self.expect(till.ask("GET", f"/v2/{NAME}/vendor/agent/blobs/{layer}"), 401, 403, 404)
+            for name in "open/banned:1", "open/local:1":
+                self.assertIn(b"denied by the site's policy", self.assert_unasked(lambda name=name: local.manifest(name, LOGIN)).body)
+            self.assertIn(b"outside the scope of site", local.manifest("vendor/agent:1").body)
+            with self.assertRaisesRegex(OSError, "405"):
+                Docker(till, self.ca).ask("GET", "/v2/")
+
         with self.subTest("the head office is down"):
             self.hq.stop()
             self.images["pos:2"] = Image("fix")
@@ -214,21 +232,18 @@ class OwnMachine(RealRegistry):
         settings = json.loads(FIXTURE.read_text())
         docker = Docker(node, settings["authorityCertificate"], secret=settings["secret"])
 
-        def save(**changes):
-            node.write("settings", json.dumps({**settings, "earlierProxy": self.proxy.url, **changes})).replace(data_directory(node) / FIXTURE.name)
-
         def assert_refused(client):
             with self.assertRaisesRegex(OSError, "405"):
                 client.ask("GET", "/v2/")
 
         assert_refused(docker)
-        save()
+        self.save_docker_settings(node)
         self.assert_unasked(lambda: self.assert_pulls(docker, "pos:1"))
         for secret in None, "guessed":
             assert_refused(Docker(node, settings["authorityCertificate"], secret=secret))
         self.assertIn(b"certificate", self.expect(docker.manifest("vendor/agent:1", LOGIN), 404).body)
-        save(registryAuthorities={NAME: self.certificate.pem})
+        self.save_docker_settings(node, registryAuthorities={NAME: self.certificate.pem})
         self.assert_pulls(docker, "vendor/agent:1", LOGIN)
-        save(authorityKey="damaged")
+        self.save_docker_settings(node, authorityKey="damaged")
         assert_refused(docker)
         self.assertIn("run edgenode clients configure", node.log)
