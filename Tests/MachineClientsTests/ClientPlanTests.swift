@@ -7,7 +7,8 @@ import Testing
 /// Plans for a directory with the files that users and distributions write.
 struct ClientPlanTests {
     private static let facts = #"""
-        {"registries": ["docker.io", "a.test:5000"], "hub_is_default": true, "private_modules": ["corp.example/lib"]}
+        {"registries": ["docker.io", "a.test:5000"], "hub_is_default": true, "node_port": 4890,
+         "private_modules": ["corp.example/lib"]}
         """#
     private static let cri = #"[plugins."io.containerd.grpc.v1.cri""#
     private static let configPath = #"  config_path = "/etc/containerd/certs.d""#

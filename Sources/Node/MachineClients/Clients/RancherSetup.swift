@@ -34,7 +34,8 @@ struct RancherSetup {
         let result = try? YAMLNode.root(of: text, in: path)
         let before = Self.settings(in: root)
         let after = Self.settings(in: result)
-        guard after.isSuperset(of: before), after.count == before.count + added.count else {
+        let hasMirrors = added.allSatisfy { result?[merged: "mirrors"]?[merged: $0.text] != nil }
+        guard hasMirrors, after.isSuperset(of: before), after.count == before.count + added.count else {
             throw SettingsError(path, "does not list its mirrors in YAML's block style")
         }
         plan.edit(path, .marked(text), for: client)
