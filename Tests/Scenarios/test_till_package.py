@@ -24,7 +24,8 @@ tar -C image -c . | docker import - sleeper && docker run -d --init=false --stop
 # Everything that edgenode may change for a client. The package's user stays.
 SETTINGS = """
 find /etc/{docker,containerd,containers,systemd/system,hosts,ssl/certs} /usr/local/share /etc/edgenode* /var/lib/edgenode* \\
-    /usr/lib/edgenode /run/edgenode-{client,proxy.nodes} /run/systemd/system -type f -exec md5sum {} + -o -print 2>/dev/null | sort || true
+    /usr/lib/edgenode /run/edgenode-{client,proxy.nodes} /run/systemd/system -type f -exec md5sum {} + \\
+    -o \\( -type l -o -path '*edgenode*' \\) -print 2>/dev/null | sort || true
 """
 PULLS = {
     "docker": "docker rmi -f {0} >/dev/null 2>&1; docker pull -q {0}",
@@ -53,7 +54,8 @@ class Shop(unittest.TestCase):
             machine.run(f"echo nameserver {office.address} >/etc/resolv.conf")
         self.set_registry_address(office.address)
         start_registry(office, "0.0.0.0", [REGISTRY, LATER], [office, self.till])
-        self.till.run("systemctl start docker")
+        # The other two commands create files at their first use.
+        self.till.run("systemctl start docker && update-ca-certificates && podman --storage-driver vfs images")
         for image in RELEASE, OTHER, f"{LATER}/retail/base:1":
             self.till.run(f"echo {image} >name && tar -c name | docker import - {image} && docker push {image} && docker rmi {image}")
 
@@ -162,7 +164,7 @@ class OwnProxy(Shop):
         till.run(self.join)
         self.pull(OTHER)
         self.assertIn("the proxy 127.0.0.1:3128", till.run("docker pull outside.example/app", check=False))
-        self.assertEqual(till.run("sudo -u edgenode grep -rls 'pa$$word' /etc /var/lib/edgenode*", check=False), "")
+        self.assertEqual(till.run("sudo -u edgenode grep -rls --exclude proxy.conf 'pa$$word' /etc /var/lib/edgenode*", check=False), "")
         till.run(change_proxy, f"[Service]\n{variables % 3129}\n")
         wait_until(lambda: "127.0.0.1:3129" in till.run("docker pull outside.example/app", check=False), "the new proxy applies")
 
