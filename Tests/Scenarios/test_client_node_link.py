@@ -1,5 +1,6 @@
 """Releases, settings, logs and upgrades reach client nodes through the site's nodes (docs/client-nodes.md)."""
 
+import base64
 import json
 import os
 import shutil
@@ -15,9 +16,9 @@ from client_nodes import (
     problems,
 )
 from cluster import status
-from harness import ROOT, token, token_table, wait_until
+from harness import PROGRAM, ROOT, token, token_table, wait_until
 from requirements import LATEST, needs_latest
-from rollouts import fleet, hours, pins, progress
+from rollouts import fleet, hours, key_of, pins, progress
 from runners import start_runner
 from test_release_runner import runs
 from test_site_diagnostics import ask, messages, states
@@ -31,6 +32,10 @@ IMAGES = [Image(f"build {number}") for number in range(1, 5)]
 def rollouts(node):
     """A node's own progress, by rollout."""
     return (status(node).get("site") or {}).get("rollouts", {})
+
+
+def key_bytes(node):
+    return base64.urlsafe_b64decode(key_of(node).rpartition(":")[2] + "=")
 
 
 def setting(node, key):
@@ -259,12 +264,16 @@ class Slow(LinkScenario):
     @needs_latest
     def test_a_till_uses_the_new_member_beside_one_of_release_0_5_0(self):
         hq = self.head_office()
-        client_token = self.enrolled_site()
-        old = self.member("shop-old")
-        old.program = LATEST
-        old.command("join", self.site("token", "shop")["token"])
-        old.start()
-        till = self.till(client_token)
+        site_token = self.add_site("shop")
+        self.members = [self.member("shop-1"), self.member("shop-2")]
+        for node in self.members:
+            node.program = LATEST
+            node.command("join", site_token)
+        # The node with the lower key polls for the site, and so gets the head office's requests.
+        max(self.members, key=key_bytes).program = PROGRAM
+        for node in self.members:
+            node.start()
+        till = self.till(wait_until(lambda: hq.command("site", "token", "shop", "--client", check=False).stdout, "the site has a token"))
         start_runner(self, till)
         self.release(1)
         self.has_run(till, 1)

@@ -92,14 +92,15 @@ struct DiagnosticCollector: Sendable {
         _ remote: Watched<[NodeID: DiagnosticQueue.Progress]>
     ) async throws -> DiagnosticQueue.Progress {
         let start = fleet.clock.now
+        // A node gives up on a client node only after it has asked all its neighbors.
+        let isDropFinal = target.isClientNode && fleet.passesRequestsToClientNodes(site: query.site)
         while true {
             let own = fleet.diagnostics.value.progress(of: request.id) ?? DiagnosticQueue.Progress()
             let progress = remote.value.values.reduce(own) { $1.stage.rawValue > $0.stage.rawValue ? $1 : $0 }
             let timeout: Duration =
                 switch progress.stage {
                 case .waiting: min(interval, .seconds(60)) + Self.reportTimeout
-                // For a client node, the node that has given up has asked all its neighbors.
-                case .dropped: target.isClientNode ? .zero : Self.reportTimeout
+                case .dropped: isDropFinal ? .zero : Self.reportTimeout
                 case .taken: request.timeout + Self.reportTimeout
                 case .answered: .zero
                 }
@@ -124,12 +125,25 @@ struct DiagnosticCollector: Sendable {
 }
 
 extension FleetService {
+    /// Whether all nodes of a site that are online do so. One of release 0.5.0 names no listener for client nodes.
+    fileprivate func passesRequestsToClientNodes(site: String) -> Bool {
+        let keys = environment.inventory.sites[site]?.nodes.map(\.key) ?? []
+        let rows = keys.compactMap { try? NodeID(parsing: $0) }.compactMap { table.value.rows[$0] }
+        return rows.allSatisfy {
+            $0.isOffline(now: clock.milliseconds) || $0.signed.report.clientListener != nil
+        }
+    }
+
     /// Queues a request unless it is queued already, and makes its site report.
     /// - Returns: nil if there is no room.
     func submit(_ request: DiagnosticRequest) -> DiagnosticQueue.Progress? {
         if let progress = diagnostics.value.progress(of: request.id) { return progress }
         guard diagnostics.update({ $0.add(request, now: clock.now) }) else { return nil }
         let keys = environment.inventory.sites[request.query.site]?.nodes.map(\.key) ?? []
+        if !keys.contains("\(request.node)"), !passesRequestsToClientNodes(site: request.query.site) {
+            // The node that polls for the site may not pass the request on, so each of them has to fetch it.
+            sessions.resetState(ofSite: request.query.site)
+        }
         sessions.endPolls(of: keys.compactMap { try? NodeID(parsing: $0) } + [request.node])
         return DiagnosticQueue.Progress()
     }

@@ -142,7 +142,7 @@ final class PollSessions: Sendable {
             table.update { [now = clock.milliseconds] in $0.markSeen(session.node, at: now) }
             // The neighbors learn from the site's new state that they have to report.
             if !markSeen(session.neighbors, of: session.node), let name = siteRecord(of: session.node)?.name {
-                state.withLock { $0.resets[name, default: 0] += 1 }
+                resetState(ofSite: name)
                 session.end.fulfil(.report)
             }
         }
@@ -196,6 +196,9 @@ final class PollSessions: Sendable {
     func endPolls(of nodes: [NodeID]) {
         state.withLock { state in for node in nodes { state.sessions[node]?.end.fulfil(.report) } }
     }
+
+    /// Changes the state of a site, so that the neighbors of a node whose poll ends report too.
+    func resetState(ofSite name: String) { state.withLock { $0.resets[name, default: 0] += 1 } }
 
     /// Ends a session if there is news for its node, or if the node's report no longer counts.
     /// - Returns: whether the session continues.
