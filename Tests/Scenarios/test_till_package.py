@@ -197,7 +197,7 @@ class DeadDNS(Shop):
 
         till.run(f"echo 192.0.2.7 {REGISTRY} >>/etc/hosts")
         wait_until(lambda: self.hosts_entry() == ["192.0.2.7"], "the user's entry wins")
-        till.run("systemctl stop edgenode && systemctl stop edgenode-hosts")
+        till.run("systemctl mask --now edgenode-hosts && edgenode clients configure")
         self.assertNotIn("edgenode", till.run("cat /etc/hosts"))
 
     def check_resolver(self, resolver, new_address):

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClientProxy
 import FoundationEssentials
+import NodeEnvironment
 import Support
 
 /// The program of `edgenode-proxy.service`.
@@ -31,14 +32,20 @@ struct ClientProxyCommand: ParsableCommand {
 }
 
 /// The program of `edgenode-hosts.service`.
-struct ClientHostsCommand: ParsableCommand {
+struct ClientHostsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hosts",
         abstract: "Keep the registries' addresses in /etc/hosts. systemd runs this command.",
         shouldDisplay: false)
 
-    func run() {
-        var keeper = HostsKeeper { Terminal.printError($0) }
-        keeper.run()
+    func run() async throws {
+        let signals = Signals.events()
+        let thread = try Thread(name: "hosts") {
+            var keeper = HostsKeeper { Terminal.printError($0) }
+            keeper.run()
+        }
+        thread.detach()
+        _ = await signals.first { $0 == .stop }
+        try await StateFile.onThread(HostsKeeper.stop)
     }
 }

@@ -1,5 +1,6 @@
 import Glibc
 import Support
+import Synchronization
 import Upstream
 
 /// Keeps the current addresses of the site's registries in /etc/hosts. The docker command and dockerd resolve a registry's
@@ -12,6 +13,8 @@ package struct HostsKeeper {
     private static let pause = Duration.seconds(5)
     /// dockerd 23 to 27 resolves this name, but nothing pulls from it, so its changing addresses do not matter.
     private static let dockerHub = "docker.io"
+    /// Whether the entries have been removed for good. It also serializes the changes of the file.
+    private static let isStopped = Mutex(false)
 
     private let log: (String) -> Void
     private let watcher = inotify_init1(Int32(IN_NONBLOCK | IN_CLOEXEC))
@@ -24,7 +27,17 @@ package struct HostsKeeper {
         addresses = (try? Self.savedAddresses.read([String: [String]].self)) ?? [:]
     }
 
-    /// Blocks until the process is stopped. The unit then removes the entries.
+    /// Removes the entries, and keeps `run` from writing them again. A unit that is masked while it runs loses its
+    /// `ExecStopPost`. Blocks.
+    package static func stop() throws {
+        try isStopped.withLock { isStopped in
+            isStopped = true
+            let entries = try HostsEntries.read()
+            if !entries.own.isEmpty { try replaceFile(with: entries.text(with: [:])) }
+        }
+    }
+
+    /// Blocks until the process ends.
     package mutating func run() -> Never {
         while true {
             let names = synchronize()
@@ -62,7 +75,9 @@ package struct HostsKeeper {
             let wanted = ProxySettings.read(from: ProxySettings.path)?.offlineHosts ?? []
             let names = wanted.filter { !entries.otherNames.contains($0) }
             let own = addresses.filter { names.contains($0.key) }
-            if own != entries.own { try Self.replaceFile(with: entries.text(with: own)) }
+            try Self.isStopped.withLock { isStopped in
+                if !isStopped, own != entries.own { try Self.replaceFile(with: entries.text(with: own)) }
+            }
             return names
         } catch {
             report("\(error)")
