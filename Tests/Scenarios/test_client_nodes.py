@@ -359,6 +359,7 @@ class Resources(Tills):
         self.pull(till, *self.publish("nginx"))
         print(f"peak memory: {idle} MiB after the start, {till.peak_memory} MiB after the pulls")
         self.assertLess(till.peak_memory, 128e6 / MIB)
+        self.assertEqual(problems(till), set())
         self.assertLessEqual(sum(path.stat().st_blocks * 512 for path in data_directory(till).rglob("*")), 72 * MIB)
 
     @needs_root
