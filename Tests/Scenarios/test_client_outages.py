@@ -122,10 +122,7 @@ class Outages(ShopScenario):
 
         with self.subTest("a rollout needs a registry that bypasses the nodes"):
             hosted = f"{self.hq.place.address}:4890"
-            till.run("mkdir ~/.docker && cat >~/.docker/config.json", json.dumps({"auths": {hosted: {"auth": self.hq.ci.split()[1]}}}))
-            till.run(f"touch /etc/docker/certs.d/{hosted}/client.cert")
-            self.assertEqual(self.refresh(), "ok")
-            till.run(f"cd /etc/docker/certs.d/{hosted} && rm client.cert && curl -fsSk https://{hosted}/client-config/ca.crt >own.crt")
+            till.run("mkdir -p ~/.docker && cat >~/.docker/config.json", json.dumps({"auths": {hosted: {"auth": self.hq.ci.split()[1]}}}))
             till.run(f"tar -c context | docker import - {hosted}/site/app:1 && docker push {hosted}/site/app:1")
             self.hq.command("rollout", "create", "app", "--from", self.hq.write("images.txt", "site/app:1\n"), "--to", "oslo")
             till.run(f"touch /etc/docker/certs.d/{hosted}/client.cert")
@@ -150,7 +147,7 @@ class Outages(ShopScenario):
             self.assertRegex(till.run(f"{self.first.client_command} | sh || echo status $?"), r"(?s)the docker snap is not configured.*status 73")
 
         with self.subTest("only settings"):
-            till.run(f"rm /snap/bin/docker /etc/docker/certs.d/{hosted}/own.crt && sh /var/lib/edgenode-client/uninstall.sh")
+            till.run("rm /snap/bin/docker && sh /var/lib/edgenode-client/uninstall.sh")
             self.assertIn("checked: docker pulls docker.io", till.run(f"{self.first.client_command}?settings-only=yes | sh"))
             self.assertEqual(till.run("find /etc/systemd /run/systemd -name '*edgenode*'; docker info --format '{{.HTTPSProxy}}'").strip(), "")
 
