@@ -55,12 +55,16 @@ class Cluster(AuthorityScenario):
         token = Token(self.seed_list_site(3, self.upstream_table()))
         one, two, three = self.members
         listeners = {key_of(node): f"127.0.0.1:{node.port}" for node in self.members}
-        self.assertCountEqual(token.addresses, listeners.values())
+
+        def invited_addresses():
+            return set(Token(one.command("cluster", "invite", "--client").stdout).addresses)
+
+        wait_until(lambda: invited_addresses() == set(listeners.values()), "a token has the addresses of all members")
 
         # The members have no TLS for other clients, and share no state about a till.
         till, other = self.joined(token, two), self.joined(token, three, "till-2")
-        self.assertEqual(addresses(till.profile), listeners)
-        self.assertIn(till.key, (data_directory(two) / "audit.log").read_text())
+        wait_until(lambda: till.refresh(two) and addresses(till.profile) == listeners, "the profile has all members")
+        wait_until(lambda: till.key in (data_directory(two) / "audit.log").read_text(), "the join is audited")
         for member in self.members:
             self.assertEqual(self.expect(till.ask(member, "GET", APP), 200).body, IMAGE.manifest)
         self.expect(one.ask("GET", APP), 200)
@@ -72,7 +76,8 @@ class Cluster(AuthorityScenario):
         three.stop()
         with closing(till.connect(two)) as kept:
             self.expect(till.ask(two, "GET", APP, connection=kept), 200)
-            one.command("cluster", "revoke", "till-1")
+            wait_until(lambda: one.command("cluster", "revoke", "till-1", check=False).returncode == 0, "the name is found")
+            self.wait_for_removal(till, one)
             self.wait_for_removal(till, two)
             self.expect(till.ask(two, "GET", APP, connection=kept), 401)
         self.expect(till.join(token, one), 410)
@@ -93,7 +98,8 @@ class Cluster(AuthorityScenario):
     def check_rotation(self, till, token):
         one, two, _ = self.members
         earlier = SimulatedTill(till.name, profile=till.profile)
-        one.command("cluster", "rotate")
+        # The command changes nothing while a member is too busy to answer.
+        wait_until(lambda: one.command("cluster", "rotate", check=False).returncode == 0, "the keys are rotated")
         wait_until(lambda: till.refresh(two) and till.profile["tag"] != token.tag, "the till has the new tag")
         self.assertNotEqual(till.login, earlier.login)
         wait_until(lambda: till.trusts(one), "both members have the new certificate")
@@ -197,7 +203,8 @@ class Site(SiteAuthorityScenario):
         hq.stop()
         other = self.joined(token, one, "shop-2")
         self.assertEqual((other.profile["site"], other.profile["labels"]), ("shop", ["region=north"]))
-        self.assertEqual(addresses(other.profile), {key_of(node): f"127.0.0.1:{node.port}" for node in self.members})
+        listeners = {key_of(node): f"127.0.0.1:{node.port}" for node in self.members}
+        wait_until(lambda: other.refresh(one) and addresses(other.profile) == listeners, "the profile has both nodes")
         hq.start()
 
         two.stop()

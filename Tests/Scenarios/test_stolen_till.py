@@ -122,10 +122,18 @@ class StolenTill(AuthorityScenario):
 
         # At each address, it reads what a client without a login reads there.
         paths = ["/v2/site/till/manifests/1", f"/v2/site/till/blobs/{RELEASE.layer_digest}", "/v2/site/scanner/manifests/1"]
-        paths += [f"/v2/site/till/blobs/{OTHER.layer_digest}", "/api/v1/fleet/sync?rollout=scanner"]
+        paths += [f"/v2/site/till/blobs/{OTHER.layer_digest}"]
         for source, readable in ("127.0.0.1", paths[:2]), ("127.9.0.1", []):
             self.assertEqual([path for path in paths if thief.ask(member, "GET", path, source=source).status == 200], readable)
             self.assertEqual([path for path in paths if member.ask("GET", path, source=source).status == 200], readable)
+
+        # It learns nothing of another site's rollout, nor of content that it may not pull.
+        def release(name, source="127.0.0.1"):
+            return self.expect(thief.ask(member, "GET", f"/api/v1/fleet/sync?rollout={name}", source=source), 200).body
+
+        self.assertIn(RELEASE.digest.encode(), release("till"))
+        self.assertEqual(release("scanner"), release("absent"))
+        self.assertNotIn(RELEASE.digest.encode(), release("till", "127.9.0.1"))
 
         self.site("remove", "shop", "--node", thief.key, "--client")
         wait_until(lambda: thief.refresh(member).status == 410, "the till is removed")

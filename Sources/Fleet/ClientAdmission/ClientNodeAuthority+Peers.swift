@@ -72,7 +72,7 @@ extension ClientNodeAuthority {
     {
         var found = PeerClientQuery.matches(of: text, in: table)
         if let cluster {
-            let peers = cluster.gossip.members.filter { $0.state == .alive }.map(\.node)
+            let peers = cluster.gossip.members.filter { [.alive, .suspect].contains($0.state) }.map(\.node)
             let replies = try? await peers.concurrentMap(atOnce: 32) { [network = cluster.network] in
                 await PeerClientQuery.ask($0, find: text, over: network)?.clientNodes ?? []
             }
