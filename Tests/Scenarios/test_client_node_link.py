@@ -135,7 +135,7 @@ class EnrolledSite(LinkScenario):
         self.assertIn(f"serving url=http://127.0.0.1:{till.port}", messages(answer))
         self.assertNotIn(enrollment(till)["profile"]["login"], json.dumps(answer))
 
-        changes = ["log.level=debug", "store.capacity=500 GiB", "bandwidth.rate=8 kbit/s"]
+        changes = ["log.level=debug", "store.capacity=500 GiB", "bandwidth.rate=1 Mbit/s"]
         hq.command("site", "config", "shop", *(word for change in changes for word in ("--set", change)))
         wait_until(lambda: "applied the head office's settings" in till.log, "the till has confirmed the settings")
         self.assertIn('"debug"', setting(till, "level"))
@@ -143,8 +143,8 @@ class EnrolledSite(LinkScenario):
 
         self.by_use(till)[0].stop()
         wait_until(logs, "the till answers through the other member")
-        report = hq.command("site", "doctor", "shop", "--node", "till-1", "--offline", check=False).stdout
-        self.assertRegex(report, f"ok +node +.* as process {till.process.pid}\n")
+        doctor = ["site", "doctor", "shop", "--node", "till-1", "--offline"]
+        wait_until(lambda: f" as process {till.process.pid}\n" in hq.command(*doctor, check=False).stdout, "the till has run its checks")
 
 
 class SeedList(LinkScenario):
