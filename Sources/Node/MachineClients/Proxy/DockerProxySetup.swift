@@ -22,6 +22,10 @@ struct DockerProxySetup {
 
     /// Blocks.
     init(_ docker: DockerDaemon, on machine: Machine) throws(SettingsError) {
+        // The file may name dockerd's own proxy and its insecure registries.
+        guard docker.settings != nil else {
+            throw SettingsError(DockerDaemon.settingsPath, "is not a JSON object")
+        }
         self.machine = machine
         self.docker = docker
         let variables = try ServiceEnvironment.read(
