@@ -9,6 +9,9 @@ import Support
 package struct ClientScript: Sendable, Equatable {
     package let text: String
 
+    /// Every setup script contains them.
+    private static let uninstallCommands = ScriptFiles.text(of: ["uninstall.sh"])
+
     /// The commands that set up one client.
     private struct Part {
         var lines: String
@@ -114,7 +117,7 @@ package struct ClientScript: Sendable, Equatable {
     package init(uninstalling nodes: [String]) {
         self.init(
             ["Removes the client settings of edgenode."], nodes: nodes, replaces: false,
-            ScriptFiles.text(of: ["uninstall.sh"]))
+            Self.uninstallCommands)
     }
 
     /// Creates a script that prints an error and fails. A shell would run a plain error message as a command.
