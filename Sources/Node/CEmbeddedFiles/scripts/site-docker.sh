@@ -76,10 +76,14 @@ choose_proxy() {
     docker_no_proxy=$(without_registries "$direct,$earlier_list" "$1")
     [ "${relay_proxy-}" ] || docker_no_proxy=$(without_registries "$docker_no_proxy,$(direct_registries | tr '\n' ,)" '')
 }
+# Before release 25, the builder lists certs.d only when dockerd starts, so it would reject the nodes for a later registry.
+# The containerd image store ignores certs.d when it requests a token, which many registries issue under their own name.
+certs_d_suffices() {
+    ! [ "$(dockerd_release)" -lt 25 ] 2>/dev/null && ! grep -qs '"containerd-snapshotter" *: *true' /etc/docker/daemon.json
+}
 install_proxy() {
-    # Before release 25, the builder lists certs.d only when dockerd starts, so it would reject the nodes for a later registry.
     trust=''
-    if [ -z "$root" ] && [ "$proxy_method" != json ] && [ "$(dockerd_release)" -lt 25 ] 2>/dev/null; then
+    if [ -z "$root" ] && [ "$proxy_method" != json ] && ! certs_d_suffices; then
         trust=$(earlier_value SSL_CERT_DIR)
         trust=${nl}SSL_CERT_DIR=$builder_cas:${trust:-/etc/ssl/certs:/etc/pki/tls/certs}
     fi
