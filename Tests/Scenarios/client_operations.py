@@ -17,13 +17,15 @@ from registry_machine import PASSWORD
 PULL, OWN_LOGIN, SIGNED, BUILD, LOG_IN, PUSH = OPERATIONS = "pull", "pull with its own login", "signed pull", "build", "login", "push"
 # The image in the site's rollout.
 RELEASED = f"{COMPANY}/retail/pos:1"
-# One registry takes a password with each request, and the other has a token service on another host.
+# One registry takes a password with each request, and the other has a token service.
 PRIVATE_PREFIXES = f"{COMPANY}/it", "ghcr.io/vendor"
+# This registry's token service is on another host.
+GITLAB = "registry.gitlab.com"
 
 
 def prepare(machine, world):
     """Gives a machine the settings that its user had before edgenode."""
-    logins = {"auths": {name: {"auth": LOGIN.split()[1]} for name in (COMPANY, "ghcr.io")}}
+    logins = {"auths": {name: {"auth": LOGIN.split()[1]} for name in (COMPANY, "ghcr.io", GITLAB)}}
     signed_by = {"type": "signedBy", "keyType": "GPGKeys", "keyPath": "/etc/containers/release.gpg"}
     policy = {"default": [{"type": "insecureAcceptAnything"}], "transports": {"docker": {SIGNING_REGISTRY: [signed_by]}}}
     checksum_key = world.checksums.table.split('"')[3]
@@ -76,7 +78,8 @@ class ImageClient(Client):
         return [self.fetches(name) for name in names]
 
     def pull_with_login(self):
-        outcomes = [self.fetches(name, has_login=True) for name in (RELEASED, *map(self.world.new_image, PRIVATE_PREFIXES))]
+        names = [RELEASED, *map(self.world.new_image, (*PRIVATE_PREFIXES, f"{GITLAB}/vendor"))]
+        outcomes = [self.fetches(name, has_login=True) for name in names]
         self.succeeds(self.remove_command.format(name=RELEASED))
         return outcomes
 

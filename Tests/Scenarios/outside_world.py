@@ -23,7 +23,7 @@ COMPANY = "registry.corp.example"
 USER, LOGIN = "edge", basic("edge", PASSWORD)
 SIGNING_REGISTRY, SIGNATURES = "registry.access.redhat.com", "signatures.example"
 PRIVATE_MODULES = "vendor.example"
-WEB_NAMES = "ghcr.io", "quay.io", "registry-1.docker.io", SIGNING_REGISTRY, SIGNATURES, TOKEN_HOST, "proxy.golang.org", "sum.test", PRIVATE_MODULES
+WEB_NAMES = "ghcr.io", "registry.gitlab.com", "quay.io", "registry-1.docker.io", SIGNING_REGISTRY, SIGNATURES, TOKEN_HOST, "proxy.golang.org", "sum.test", PRIVATE_MODULES
 
 
 def unique():
@@ -65,7 +65,7 @@ class Web(TokenRegistry):
 
     def realm_for(self, request):
         host = request.headers["Host"]
-        return self.realm if host == "ghcr.io" else f"https://{host}/token"
+        return self.realm if host == "registry.gitlab.com" else f"https://{host}/token"
 
     def answer(self, request):
         host, path = request.headers["Host"], request.path.partition("?")[0]

@@ -48,6 +48,7 @@ PACKAGE, SCRIPT = SETUPS = "package", "script"
 ALL_UP, OFFICE_DOWN, NODES_DOWN, SERVICE_STOPPED, REMOVED = STATES = "all up", "head office down", "site's nodes down", "local service stopped", "site removed"
 CLIENTS = {CLASSIC: Docker, CONTAINERD_STORE: Docker, "podman": Podman, "containerd": Containerd, "go": Go}
 LOCAL_SERVICES = {PACKAGE: ["edgenode.service"], SCRIPT: ["edgenode-refresh.timer", "edgenode-refresh.path", "edgenode-relay.socket", "edgenode-relay-proxy.socket"]}
+NEWEST = "newest docker"
 # An operation differs if it takes this many seconds longer than without edgenode.
 TOLERANCE = 20
 
@@ -67,7 +68,8 @@ def differences_in_manual():
     rows = [[cell.strip() for cell in line.split("|")[1:5]] for line in section.splitlines() if line.startswith("|")][2:]
 
     def is_listed(cell):
-        values = cell.setup, cell.client, cell.operation, cell.state
+        has_proxy = cell.client == CLASSIC or (cell.client == CONTAINERD_STORE and cell.system != NEWEST)
+        values = cell.setup, "docker with the proxy" if has_proxy else cell.client, cell.operation, cell.state
         return any(all(text == "any" or value in text.split("; ") for text, value in zip(row, values, strict=True)) for row in rows)
 
     return is_listed
@@ -275,4 +277,4 @@ class Whole(Comparison):
         )
 
     def test_the_newest_docker(self):
-        self.compare(*(System("newest docker", "systemd-root-trixie", [store], has_newest_docker=True) for store in (CLASSIC, CONTAINERD_STORE)))
+        self.compare(*(System(NEWEST, "systemd-root-trixie", [store], has_newest_docker=True) for store in (CLASSIC, CONTAINERD_STORE)))
