@@ -29,8 +29,13 @@ is_recent() {
 mark() { cat /proc/uptime >"$marks/$1"; }
 # A change of the mark "unreachable" starts a refresh.
 connect_node() {
+    # docker opens a connection for each request.
+    if is_recent "$1" 30; then
+        connect "$1" 0.2
+        return
+    fi
     connect "$1" "$node_timeout" && return
-    is_recent "$1" 30 || echo "the node at $1 is unreachable" >&2
+    echo "the node at $1 is unreachable" >&2
     mark "$1"
     is_recent unreachable 5 || mark unreachable
     return 1
