@@ -4,7 +4,6 @@ import json
 import re
 import shutil
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 from client_nodes import (
     OPEN_TO_CLIENTS,
@@ -23,8 +22,6 @@ from wan import WanNode, WanScenario
 
 RELEASED = ROOT / "Tests/Data/releases/client-lists"
 HOSTED = '[[registry.hosted]]\nname = "site"\npush = ["anyone"]\npull = ["anyone"]\n'
-# A mistyped key is an error that the node reports, and that does not stop it.
-BAD_SETTING = "[store]\nnonsense = 1\n"
 
 
 def machines(node, site="", login=None):
@@ -189,20 +186,23 @@ class Faults(FleetScenario):
         used.stop()
         wait_until(lambda: self.shows("till-1", "on")["reports_to"] == spare.name, "the till has moved")
 
-        till.write("conf.d/bad.toml", BAD_SETTING)
-        till.command("reload", check=False)
-        wait_until(lambda: re.search(r"\n  till-1: .*nonsense", hq.command("site", "show", "shop").stdout), "the till's problem is listed")
-        self.assertIn("shop (till-1): ", hq.command("fleet").stdout)
-        (till.folder / "conf.d/bad.toml").unlink()
-        till.stop()
+        copy = self.new_till()
+        shutil.copytree(data_directory(till), data_directory(copy), ignore=shutil.ignore_patterns("store", "*.sock", "*.lock"))
+        self.start_till(copy)
+        cloned = "several machines use the key of this client node"
+        wait_until(lambda: f"\n  till-1: {cloned}" in hq.command("site", "show", "shop").stdout, "the till's problem is listed")
+        self.assertIn(f"shop (till-1): {cloned}", hq.command("fleet").stdout)
+        for machine in till, copy:
+            machine.stop()
         self.shows("till-1", "off")
-        self.assertNotIn("nonsense", hq.command("site", "show", "shop").stdout)
+        self.assertNotIn(cloned, hq.command("site", "show", "shop").stdout)
 
-        till.command("leave")
         till.command("join", "-", "--no-configure", stdin=other_token)
         self.start_till(till)
         self.shows("till-1", "on", site="depot")
-        self.assertNotEqual(machines(hq, "shop", self.login).get("till-1", {}).get("state"), "on")
+        self.assertEqual(self.shows("till-1", "off").get("moved_to"), "depot")
+        self.site("remove", "shop", "--node", "till-1")
+        self.assertEqual([site for site in ("depot", "shop") if "till-1" in machines(hq, site, self.login)], ["depot"])
 
 
 class HeadOfficeNodes(FleetScenario, NodesScenario):
@@ -314,8 +314,8 @@ class Traffic(WanScenario):
             time.sleep(self.PAUSE)
             return (site.line.traffic() - before).total, time.monotonic() - start
 
-        with ThreadPoolExecutor(2) as pool:
-            list(pool.map(join, tills[1:]))
+        for till in tills[1:]:
+            join(till)
         traffic_until(19)
         idle = sum(traffic_until(19)[0] for _ in range(10)) / (10 * self.PAUSE)
 
