@@ -63,7 +63,7 @@ struct NodeModeTests {
     func logsInOnlyAtTheHeadOffice(site: NodeMode.Site, text: String, expected: [String]) throws {
         let found = try site.parse("[upstream]\n" + text).configuration.mode.parents.map { parent -> String in
             switch parent {
-            case .url(let upstream): upstream.base.origin.host
+            case .url(let upstream), .site(let upstream): upstream.base.origin.host
             case .cluster: "cluster"
             case .enrollment(let upstream, let login): "\(login)@\(upstream.base.origin.host)"
             }

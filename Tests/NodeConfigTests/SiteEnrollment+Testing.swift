@@ -41,7 +41,7 @@ extension NodeMode.Site {
         return try NodeConfiguration.parse(text, environment: variables, file: "cluster.toml") {
             (_: String) throws(ConfigurationError) -> SiteEnrollment? in
             switch self {
-            case .absent: return nil
+            case .absent, .client, .corruptClient: return nil
             case .enrolled(let enrollment): return enrollment
             case .corrupt(let error): throw error
             }
