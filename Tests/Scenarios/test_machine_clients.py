@@ -140,6 +140,12 @@ class Files(RootScenario):
             self.assertIn(summary, self.clients("restore", root))
             self.assertEqual({name: entry for name, entry in tree(root).items() if name not in ("var", "var/lib")}, before)
 
+    def test_the_dry_run_shows_no_password(self):
+        root = self.root({"usr/bin/dockerd": "", DAEMON: '{"proxies": {"https-proxy": "http://till:secret@proxy.test"}}'})
+        output = self.clients("configure", root, "--dry-run")
+        self.assertIn("***@proxy.test", output)
+        self.assertNotIn("secret", output)
+
     def test_restore_keeps_later_edits(self):
         root = self.root(MACHINE)
         self.clients("configure", root)

@@ -92,10 +92,12 @@ package struct ClientSetup: Sendable {
             machine.dataDirectory = dataDirectory
             machine.mirror = try UpstreamURL(parsing: setup.mirror).origin
             var run = SetupRun(on: machine, isDryRun: false)
-            let earlierFiles = report.files
+            let earlier = report
             report = try run.perform()
-            report.files = earlierFiles + report.files
-            applied = facts
+            report.files = earlier.files + report.files
+            report.commands = earlier.commands + report.commands
+            let hasConflict = report.problems.contains { $0.text.contains("at the same time") }
+            applied = hasConflict ? nil : facts
         }
         return report
     }

@@ -113,11 +113,17 @@ package struct SetupReport: Encodable, Sendable {
         guard change.wanted != nil, !change.isSecret else { return [] }
         let before = MarkedText.lines(of: change.current ?? [])
         let difference = MarkedText.lines(of: change.wanted ?? []).difference(from: before)
-        return (difference.removals + difference.insertions).map { step in
+        return (difference.removals + difference.insertions).map { step -> String in
+            let signed: String
             switch step {
-            case .remove(_, let line, _): "- " + TextDecoding.trimmed(line)
-            case .insert(_, let line, _): "+ " + TextDecoding.trimmed(line)
+            case .remove(_, let line, _): signed = "- " + TextDecoding.trimmed(line)
+            case .insert(_, let line, _): signed = "+ " + TextDecoding.trimmed(line)
             }
+            // The URL of a proxy may contain a password.
+            guard let start = signed.firstRange(of: "://")?.upperBound,
+                let end = signed[start...].lastIndex(of: "@")
+            else { return signed }
+            return signed[..<start] + "***" + signed[end...]
         }
     }
 }
