@@ -108,7 +108,7 @@ class Pages(RolloutScenario):
             self.assertNotIn("<script", page)
         self.assertIn("96 % less at 665 complete sites", self.hq.ask("GET", "/?rollout=till").body.decode())
         self.assertIn("&amp;state=offline&amp;sort=sites.0", self.hq.ask("GET", "/?fleet&state=offline").body.decode())
-        self.assertEqual(self.view("site", "/?site=shop-020", 390)["tables"], 2)
+        self.assertEqual(self.view("site", "/?site=shop-020", 390)["tables"], 3)
         self.assertEqual(self.view("image", f"/?image={APP}", 390)["tables"], 1)
         page = self.hq.ask("GET", f"/?image={APP}").body.decode()
         for text in Image("a").digest, "linux/amd64", f"docker pull 127.0.0.1:{self.hq.port}/{APP}":

@@ -77,7 +77,7 @@ package final class ClientNodeVoucher: Sendable {
         let zone = current.node.cluster?.gossip.credentials.zone
         let near = current.members.filter { $0.zone == zone }
         let members = near + current.members.filter { includesOtherZones && $0.zone != zone }
-        let asked = members.filter(\.isUp).prefix(Self.memberLimit)
+        let asked = members.filter { $0.state == .alive }.prefix(Self.memberLimit)
         var sources = [ownSource]
         await withTaskGroup(of: SiteClientNodes.Source?.self) { group in
             for member in asked { group.addTask { await self.ask(member) } }
