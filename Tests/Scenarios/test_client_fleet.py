@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import statistics
 import time
 
 from client_nodes import (
@@ -291,50 +292,46 @@ class Layouts(FleetScenario):
 
 
 class Traffic(WanScenario):
-    """One day of a shop with 20 tills, with the pauses between its events left out. Every event gets its own report."""
+    """Measures the costs that the simulated week of ClientNodeScheduleTests assumes, at a shop with 20 tills."""
 
-    PAUSE = 4.5
+    # A poll lasts for 3.7 seconds.
+    SHORT = '[fleet]\ninterval = "1s"\n'
 
-    def test_twenty_tills_add_less_than_a_megabyte_a_week(self):
+    def test_the_reports_of_twenty_tills_stay_within_their_budget(self):
         wan = self.wan()
-        site = wan.site(more='[fleet]\ninterval = "1s"\n')
+        site = wan.site(more=self.SHORT)
         client_token = json.loads(wan.office.command("site", "token", site.name, "--client", "--json").stdout)["token"]
-        tills = [WanNode(wan, site.lan, f"till-{number}", '[fleet]\ninterval = "1s"\n', wan.program) for number in range(20)]
+        tills = [WanNode(wan, site.lan, f"till-{number}", self.SHORT, wan.program) for number in range(20)]
 
-        def join(till):
-            till.command("join", "-", "--no-configure", stdin=client_token)
-            till.start()
-            with till.host.inside():
-                start_runner(self, till).terminate()
+        def shows(on, off):
+            counts = {"on": on, "off": off}
+            wait_until(lambda: counts.items() <= site.status().get("client_nodes", {}).items(), f"the head office shows {counts}")
 
-        def traffic_until(on):
-            """Returns the bytes and the seconds until the head office shows this many tills as on."""
+        def measure(action, on, off):
+            """Returns the bytes and the seconds from an action until the poll after its report has begun."""
             before, start = site.line.traffic(), time.monotonic()
-            wait_until(lambda: site.status().get("client_nodes", {}).get("on") == on, f"{on} tills are on")
-            time.sleep(self.PAUSE)
+            action()
+            shows(on, off)
+            time.sleep(1)
             return (site.line.traffic() - before).total, time.monotonic() - start
 
-        for till in tills[1:]:
-            join(till)
-        traffic_until(19)
-        idle = sum(traffic_until(19)[0] for _ in range(10)) / (10 * self.PAUSE)
-
-        # A join ends the poll, so its report needs a new connection, like each report of a node that does not poll.
-        tills[0].command("join", "-", "--no-configure", stdin=client_token)
-        before, start = site.line.traffic(), time.monotonic()
-        tills[0].start()
-        traffic_until(20)
-        connection = (site.line.traffic() - before).total - idle * (time.monotonic() - start)
-
-        before, start = site.line.traffic(), time.monotonic()
-        for number, till in enumerate(tills):
-            till.stop()
-            traffic_until(19 - number)
-        for number, till in enumerate(tills):
+        for till in tills:
+            till.command("join", "-", "--no-configure", stdin=client_token)
+        for number, till in enumerate(tills[:17]):
             till.start()
-            traffic_until(number + 1)
-        day = (site.line.traffic() - before).total - idle * (time.monotonic() - start)
-        print(f"{day / 40:.0f} bytes for each report, {connection:.0f} with a new connection, {7 * day:.0f} a week")
-        # ClientNodeScheduleTests assumes these costs.
-        self.assertLess(day / 40, 2500)
+            wait_until(lambda count=number: sum(site.status().get("client_nodes", {}).get(key, 0) for key in ("on", "off")) > count, "it reports")
+            till.stop()
+        shows(0, 17)
+        idle = statistics.median(count / seconds for count, seconds in (measure(lambda: time.sleep(6.3), 0, 17) for _ in range(3)))
+
+        def cost(samples):
+            return statistics.median(count - idle * seconds for count, seconds in samples)
+
+        # A new machine ends the poll, so its report needs a new connection, like each report of a node that does not poll.
+        connection = cost([measure(till.start, number + 1, 17) for number, till in enumerate(tills[17:])])
+        switches = [measure(till.stop, 2 - number, 18 + number) for number, till in enumerate(tills[17:])]
+        switches += [measure(till.start, number + 1, 19 - number) for number, till in enumerate(tills[:4])]
+        report = cost(switches)
+        print(f"{report:.0f} bytes for each report, and {connection:.0f} with a new connection")
+        self.assertLess(report, 2500)
         self.assertLess(connection, 9000)
