@@ -170,6 +170,16 @@ class Files(RootScenario):
         self.assertEqual((insecure["server"], insecure["host"]["https://a.test"]["skip_verify"]), ("http://a.test", True))
         self.assertEqual((private["server"], private["ca"], private["capabilities"]), ("https://b.test", ["/etc/docker/certs.d/b.test/ca.crt"], ["pull", "resolve", "push"]))
 
+    def test_linked_directories_get_no_conflicting_files(self):
+        settings = '{"features": {"containerd-snapshotter": true}}'
+        root = self.root({"usr/bin/dockerd": "", "usr/bin/containerd": "", DAEMON: settings, "etc/docker/certs.d/a.test/ca.crt": "", "etc/containerd/config.toml": ""})
+        (root / "etc/docker/certs.d/b.test").symlink_to("a.test")
+        (root / "etc/containerd/certs.d").symlink_to("../docker/certs.d")
+        report = self.clients("configure", root, "--json")
+        self.assertEqual([file["path"] for file in report["files"]], ["/etc/docker/certs.d/docker.io/hosts.toml"])
+        self.assertIn("is the same directory as", " ".join(report["notes"]))
+        self.assertFalse(self.clients("configure", root, "--json")["changed"])
+
     def test_signature_policies_of_the_system_and_of_a_user_keep_applying(self):
         own = "home/ann/.config/containers"
         files = {

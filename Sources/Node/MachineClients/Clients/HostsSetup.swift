@@ -20,9 +20,23 @@ struct HostsSetup {
     func add(to plan: inout ClientPlan) -> [RegistryHost] {
         var mirrored: [RegistryHost] = []
         var skipped: [(registry: RegistryHost, reason: String)] = []
+        let root = machine.root
+        let siblings = root.names(in: directories[0]).map { "\(directories[0])/\($0)" }
+        let pathsByLocation = Dictionary(grouping: siblings, by: root.locate)
+        let planned = Set(plan.files.filter { $0.account == nil }.map { root.locate($0.path) })
         for registry in machine.facts.registries {
             do throws(SettingsError) {
-                let path = candidates(for: registry)[0] + "/hosts.toml"
+                let directory = candidates(for: registry)[0]
+                let path = directory + "/hosts.toml"
+                // The mirror's URL names one registry, and would apply to the other too.
+                if let other = pathsByLocation[root.locate(directory)]?.first(where: { $0 != directory }) {
+                    throw SettingsError(directory, "is the same directory as \(other)")
+                }
+                // A link may give docker and containerd the same files.
+                guard !planned.contains(root.locate(path)) else {
+                    mirrored.append(registry)
+                    continue
+                }
                 let text = try addingMirror(for: registry, to: try presentSettings(of: registry), at: path)
                 plan.edit(path, .marked(text), for: client)
                 mirrored.append(registry)
