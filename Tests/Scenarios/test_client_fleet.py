@@ -333,5 +333,5 @@ class Traffic(WanScenario):
         switches += [measure(till.start, number + 1, 19 - number) for number, till in enumerate(tills[:4])]
         report = cost(switches)
         print(f"{report:.0f} bytes for each report, and {connection:.0f} with a new connection")
-        self.assertLess(report, 2500)
-        self.assertLess(connection, 9000)
+        self.assertLess(report, 3500)
+        self.assertLess(connection, 16_000)

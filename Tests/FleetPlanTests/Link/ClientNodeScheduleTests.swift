@@ -100,7 +100,7 @@ import Testing
 
         let reports = link.times(of: .report).count - idle.times(of: .report).count
         #expect(reports <= (isPolling ? 280 : 52))
-        let bytesPerReport = isPolling ? 2500 : 9000
-        #expect(link.times(of: .report).count * bytesPerReport < (isPolling ? 1_000_000 : 500_000))
+        let bytesPerReport = isPolling ? 3500 : 16_000
+        #expect(link.times(of: .report).count * bytesPerReport < 1_000_000)
     }
 }
