@@ -7,6 +7,7 @@ import subprocess
 from harness import wait_until
 from internet import Internet
 from requirements import needs_root, needs_tools
+from test_registry_tunnel import HEAD_OFFICE, OTHER, TunnelScenario
 from test_site_relay import RELAY, ShopScenario
 
 COMPANY, LATER = "registry.corp.example", "later.corp.example"
@@ -120,16 +121,6 @@ class Outages(ShopScenario):
             self.assertEqual(self.refresh(), "ok")
             till.run(f"! grep -q 'prefix.*{LATER}' /etc/containers/registries.conf.d/edgenode.conf && ! grep -q {LATER} {RELAY}/tunnels")
 
-        with self.subTest("a rollout needs a registry that bypasses the nodes"):
-            hosted = f"{self.hq.place.address}:4890"
-            till.run("mkdir -p ~/.docker && cat >~/.docker/config.json", json.dumps({"auths": {hosted: {"auth": self.hq.ci.split()[1]}}}))
-            till.run(f"tar -c context | docker import - {hosted}/site/app:1 && docker push {hosted}/site/app:1")
-            self.hq.command("rollout", "create", "app", "--from", self.hq.write("images.txt", "site/app:1\n"), "--to", "oslo")
-            till.run(f"touch /etc/docker/certs.d/{hosted}/client.cert")
-            wait_until(lambda: f"docker pulls {hosted} without the nodes" in self.refresh(check=False), "the refresh fails")
-            till.run(f"rm /etc/docker/certs.d/{hosted}/client.cert")
-            self.assertEqual(self.refresh(), "ok")
-
         with self.subTest("a stopped socket is started, or else reported"):
             till.run("systemctl stop edgenode-relay.socket edgenode-relay-proxy.socket")
             self.assertEqual(self.refresh(), "ok")
@@ -164,3 +155,10 @@ class Outages(ShopScenario):
             for module in "corp.example/lib", "git.example/Team/lib":
                 self.assertIn("edgenode-private-modules", self.till.run(f"! go mod download {module}@v1.0.0"))
         self.assertEqual([path for _, path, _ in self.internet.requests if not path.startswith("/example.com/")], [])
+
+
+class RefreshData(TunnelScenario):
+    def test_it_names_the_registries_of_rollouts(self):
+        self.open_shop()
+        lines = self.shop.ask("GET", "/client-config/refresh").body.decode().splitlines()
+        self.assertCountEqual([line for line in lines if line.startswith("needed ")], [f"needed {HEAD_OFFICE}", f"needed {OTHER}"])

@@ -403,6 +403,16 @@ class Trust(ShopScenario):
         (answers / "refresh").write_text(FIXTURE.read_text().partition("site-ca")[0].replace("node 192.168.1.13\n", "") + "end\n")
         self.assertEqual((self.refresh(), capabilities()), ("ok", ["pull,resolve,push", "pull,resolve"]))
 
+    def test_a_rollouts_registry_without_a_mirror_is_reported(self):
+        self.open_shop("podman")
+        self.till.run("mkdir /etc/containers/registries.d && cat >/etc/containers/registries.d/own.yaml", "docker:\n  quay.io:\n    lookaside: https://quay.io/s\n")
+        self.configure_till(self.first)
+        answers = self.steal(self.first)
+        (answers / "refresh").write_text(refresh_data("registry https quay.io"))
+        self.assertEqual(self.refresh(), "ok")
+        (answers / "refresh").write_text(refresh_data("registry https quay.io", "needed quay.io"))
+        self.assertIn("for podman, quay.io is not pulled through the node", self.refresh(check=False))
+
     def test_a_stolen_node_can_send_only_valid_data(self):
         self.open_shop("podman", "containerd", "go")
         second = self.join("oslo-2")
