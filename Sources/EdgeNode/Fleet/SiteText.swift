@@ -190,10 +190,12 @@ enum SiteText {
 
     /// A reusable token stays valid after a node has joined with it, but no machine may be waiting for it.
     private static func table(_ tokens: [SiteListing.Token]) -> [String] {
-        let pending = table(tokens.filter { $0.uses == 0 }, heading: "pending token")
+        let clients = table(tokens.filter { $0.client == true }, heading: "client token")
+        let pending = table(tokens.filter { $0.uses == 0 && $0.client != true }, heading: "pending token")
         let used = table(tokens.filter { $0.uses > 0 }, heading: "used token")
-        guard !used.isEmpty else { return pending }
-        return pending + used + ["A used token can enroll more nodes until it expires or you revoke it."]
+        guard !used.isEmpty else { return pending + clients }
+        let note = "A used token can enroll more nodes until it expires or you revoke it."
+        return pending + used + [note] + clients
     }
 
     private static func table(_ tokens: [SiteListing.Token], heading: String) -> [String] {
