@@ -44,10 +44,11 @@ struct ReleaseProgram: Sendable {
 
     private func runBlocking(_ environment: [String: String]) -> RunStatus? {
         // A revision may name a registry that this machine's clients do not know until their next update, whose
-        // failures the node reports. The shell also joins both streams, so that the output keeps its order.
+        // failures the node reports. Its test pulls come last, and must not hold up the program for long.
+        // The shell also joins both streams, so that the output keeps its order.
         let script = """
             [ ! -e /etc/edgenode-relay/refresh.sh ] || systemctl --no-ask-password start edgenode-refresh 2>/dev/null
-            [ ! -d \(ClientSetup.recordsDirectory) ] || /proc/$PPID/exe clients update >/dev/null 2>&1
+            [ ! -d \(ClientSetup.recordsDirectory) ] || timeout 20 /proc/$PPID/exe clients update >/dev/null 2>&1
             exec "$@" 2>&1
             """
         let invocation = ChildProcess.Invocation(

@@ -115,12 +115,26 @@ struct SetupRun {
         }
     }
 
+    /// An update may run during an outage, in which dockerd waits for the DNS. If one registry has an entry in
+    /// `/etc/hosts`, it therefore stands for those that have none.
+    private func withoutLookups(_ checks: [ClientPlan.Check]) -> [ClientPlan.Check] {
+        let hosts = String(decoding: (try? machine.root.read("/etc/hosts")) ?? [], as: UTF8.self)
+        let names = Set(hosts.split(whereSeparator: \.isWhitespace))
+        func needsLookup(_ check: ClientPlan.Check) -> Bool {
+            guard check.client == .docker, let registry = check.registry else { return false }
+            return !names.contains(registry.text.prefix { $0 != ":" })
+        }
+        let hasEntry = checks.contains { $0.client == .docker && !needsLookup($0) }
+        return hasEntry ? checks.filter { !needsLookup($0) } : checks
+    }
+
     private mutating func check(_ plan: ClientPlan, waiting: [MachineClient]) {
         let due = machine.task == .configure ? machine.clients : machine.records.unverified
-        let checks = plan.checks.filter { check in
+        var checks = plan.checks.filter { check in
             // ctr reads the files itself, whatever the running containerd has read.
             due.contains(check.client) && (check.tool == .ctr || !waiting.contains(check.client))
         }
+        if machine.task == .update { checks = withoutLookups(checks) }
         if report.changed { machine.inspect() }
         // dockerd applies a reload a moment after the signal.
         for _ in 1...20 where DaemonActions.lacksMirror(of: plan, on: machine) {
