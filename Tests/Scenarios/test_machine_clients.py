@@ -393,5 +393,7 @@ class RealClients(Scenario):
         self.wait_for_problems()
 
         till.run("systemctl stop edgenode")
+        self.assertIn("127.0.0.1:4898", till.run("docker info --format '{{.RegistryConfig.Mirrors}}'"))
         self.clients("restore")
+        self.assertEqual(till.run("docker info --format '{{.RegistryConfig.Mirrors}}'"), "[]\n")
         self.assertEqual(set(before.splitlines()) ^ set(till.run(listing).splitlines()), set())

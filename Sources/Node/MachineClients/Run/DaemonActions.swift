@@ -56,13 +56,7 @@ struct DaemonActions {
         else { return }
         commands.append(
             PlannedCommand("reload dockerd", .afterFiles) { machine in
-                guard let process = docker.process else {
-                    try machine.run(["systemctl", "reload", "docker.service"])
-                    return
-                }
-                guard kill(process, SIGHUP) == 0 else {
-                    throw CommandFailure(.unavailable, ErrorMessage.system(errno))
-                }
+                try DockerReload(machine: machine, docker: docker).perform()
             })
     }
 
