@@ -35,10 +35,9 @@ class Journey(SiteTutorial):
         oslo.nodes[0].run("sudo systemctl restart edgenode")
         self.tutorial.run(oslo.till.run, "Roll out a release", 1)
         in_parallel(lambda till: self.assert_served(till, 1, first), [oslo.till, oslo.nodes[0], bergen.till])
-        for till in oslo.nodes[0], bergen.till:
-            self.assertNotIn("hq.corp.example", till.run("cat /etc/hosts"))
-        # A client node keeps the name's real address there, so that docker does not wait for the DNS.
-        self.assertEqual(oslo.till.run("awk '/hq.corp.example/ { print $1 }' /etc/hosts").split(), [self.office.address])
+        # The name keeps its real address, which is in the file so that docker does not wait for the DNS.
+        for till in oslo.till, oslo.nodes[0], bergen.till:
+            self.assertEqual(till.run("awk '/hq.corp.example/ { print $1 }' /etc/hosts").split(), [self.office.address])
 
         for shop in oslo, bergen:
             shop.restore_link()
