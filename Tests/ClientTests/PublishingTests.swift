@@ -86,13 +86,18 @@ struct PublishingTests {
         try #require(joined.code == 0, "\(joined.text)")
         try await two.killAtOnce()
         let second = try await two.restarted()
+        // Only a node that has met its peer waits for the replica before it acknowledges the version.
+        let deadline = Date(timeIntervalSinceNow: 120)
+        while try await !first.command(["peers"]).text.contains("alive") {
+            try #require(Date() < deadline, "the nodes do not meet")
+            _ = try await blocking { usleep(100_000) }
+        }
 
         let folder = try scratch.folder("lib")
         try "module corp.test/lib\n".write(toFile: folder + "/go.mod", atomically: true, encoding: .utf8)
         try "package lib\n".write(toFile: folder + "/lib.go", atomically: true, encoding: .utf8)
         let published = try await first.command(["publish", folder, "corp.test/lib@v1.0.0"])
         try #require(published.code == 0, "\(published.text)")
-        let deadline = Date(timeIntervalSinceNow: 60)
         while true {
             let status = try await blocking { try HTTPAnswer.get(second.url + "/api/v1/status") }
             let text = status.text.filter { !$0.isWhitespace }
