@@ -182,7 +182,7 @@ struct ClientConfigResponderTests {
         for name in ["podman", "go"] { _ = try folder.write("", to: "bin/" + name, mode: 0o755) }
         for name in ["cat", "awk", "mkdir", "cp", "mv", "rm", "sort", "sed", "grep"] {
             _ = try folder.write(
-                "#!/bin/sh\nexec /usr/bin/env -i PATH=/usr/bin:/bin \(name) \"$@\"\n", to: "bin/" + name,
+                "#!/bin/sh\nexec /usr/bin/env PATH=/usr/bin:/bin \(name) \"$@\"\n", to: "bin/" + name,
                 mode: 0o755)
         }
         let own = script.replacing("PATH=$PATH:/usr/local/bin:/usr/sbin:/sbin", with: "")
