@@ -13,7 +13,9 @@ from sites import SiteScenario
 from upstreams import Image, ModuleProxy, Registry
 
 PUBLIC = "198.51.100.7"
-OPEN = re.compile(r"/(healthz|readyz|client-config(/(?!check).*)?|api/v1/sites/(join|self)|api/v1/(head-office/join|fleet/poll)|v2/?|v2/token\?.*)")
+OPEN = re.compile(
+    r"/(healthz|readyz|client-config(/(?!check).*)?|api/v1/(sites|clients)/(join|self)|api/v1/(head-office/join|fleet/poll)|v2/?|v2/token\?.*)"
+)
 MANIFEST, MODULE = "/v2/library/app/manifests/1", "/example.com/lib/@v/v1.0.0.mod"
 
 
@@ -42,6 +44,7 @@ class PublicAddress(OfficeWithUpstreams):
                 with self.subTest(path=row.path, method=method):
                     self.expect(hq.ask(method, row.path, source=PUBLIC), 401)
                     self.expect(Node.ask(hq, method, row.path, source=PUBLIC), 403)
+        self.expect(hq.ask("GET", "/api/v1/clients/self", source=PUBLIC), 401)
         session = json.loads(self.expect(hq.ask("GET", "/v2/token?scope=repository:library/app:pull", source=PUBLIC), 200).body)
         for login in f"Bearer {session['token']}", basic("a", "b"), basic("", ""), basic("ci", "edgenode_wrong"), "Bearer edgenode_site_x":
             self.expect(hq.ask("GET", MANIFEST, login, source=PUBLIC), 401)
