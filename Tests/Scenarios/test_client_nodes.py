@@ -162,7 +162,9 @@ class Joining(Tills):
         (till.folder / "root").mkdir()
         login = enrollment(till)["profile"]["login"].encode()
         self.assertIn("cluster revoke till-1", till.command("leave", "--root", till.folder / "root").stdout)
-        self.assertEqual([name for name, content in files(till).items() if login in content or "identity.copy" in name], [])
+        self.assertEqual([name for name, content in files(till).items() if login in content], [])
+        # The key is restored from its copy, which must not be the client node's either.
+        (data_directory(till) / "node.key").unlink()
         self.assertIn("nothing changed", till.command("leave", "--root", till.folder / "root").stdout)
         till.command("join", "-", stdin=invitation)
         self.assertNotIn(key, till.command("key").stdout)
