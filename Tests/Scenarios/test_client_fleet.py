@@ -200,8 +200,8 @@ class Faults(FleetScenario):
 
         till.command("join", "-", "--no-configure", stdin=other_token)
         self.start_till(till)
-        self.shows("till-1", "on", site="depot")
-        self.assertEqual(self.shows("till-1", "off").get("moved_to"), "depot")
+        # A join gives the till a new key, so its former site keeps an entry that can be removed by itself.
+        self.assertNotEqual(self.shows("till-1", "on", site="depot")["key"], self.shows("till-1", "off")["key"])
         self.site("remove", "shop", "--node", "till-1")
         self.assertEqual([site for site in ("depot", "shop") if "till-1" in machines(hq, site, self.login)], ["depot"])
 
