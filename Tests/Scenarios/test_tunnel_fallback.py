@@ -6,6 +6,7 @@ import os
 import re
 import signal
 import ssl
+import time
 from urllib.parse import urlencode
 
 from client_nodes import ClientNodeScenario
@@ -171,6 +172,8 @@ class Member(Site):
                 self.expect(self.assert_unasked(lambda method=method, path=path: guest.ask(method, path, LOGIN)), 403)
 
         with self.subTest("if both refuse, the client and the head office learn the site's reason"):
+            # A node reports its three newest failed pulls, and those of one second in alphabetical order.
+            time.sleep(1.1)
             self.assertRegex(self.expect(docker.manifest("vendor/agent:1"), 403).body.decode(), f"outside the scope of site .*; {NAME}: unauthorized")
             wait_until(lambda: self.failed_pulls().get(f"{NAME}/vendor/agent:1") == "pull_outside_scope", "the head office lists the pull")
             self.assertNotIn(f"{NAME}/open/tool:1", self.failed_pulls())
