@@ -26,18 +26,25 @@ extension ChunkStore {
     }
 
     /// Sets references in one durable commit, skipping those whose blob is not stored.
-    package func setReferences(_ references: [Reference]) async throws {
+    /// - Parameter evenIfFull: keeps the commit in memory if the disk is full. A restart can then undo it.
+    package func setReferences(_ references: [Reference], evenIfFull: Bool = false) async throws {
         let (cache, events) = (cache, events)
-        _ = try await index.writer.transaction { stage -> [(Reference, RecordLocation?)] in
+        let apply: @Sendable (WriteStage) throws -> [(Reference, RecordLocation?)] = { stage in
             try references.compactMap { reference in
                 guard let row = try stage.connection.blob(reference.digest) else { return nil }
                 try stage.connection.setReference(reference, blob: row.id, now: stage.now)
                 let location = try row.record.flatMap { try stage.connection.record($0) }
                 return (reference.pointing(at: row.digest, size: row.size), location)
             }
-        } visible: { committed in
+        }
+        let visible: @Sendable ([(Reference, RecordLocation?)]) -> Void = { committed in
             for (reference, location) in committed { cache.committed(nil, [reference], at: location) }
             events.named(committed.map(\.0))
+        }
+        if evenIfFull {
+            _ = try await index.writer.transactionEvenIfFull(apply, visible: visible)
+        } else {
+            _ = try await index.writer.transaction(apply, visible: visible)
         }
     }
 }

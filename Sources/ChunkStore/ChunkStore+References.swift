@@ -165,8 +165,15 @@ extension ChunkStore {
         try await changePins(adding: [pattern], removing: [])
     }
 
-    package func changePins(adding added: Set<String>, removing removed: Set<String>) async throws {
-        try await index.writer.transaction { stage in
+    /// - Parameter evenIfFull: keeps the change in memory if the disk is full. A restart can then undo it.
+    /// - Returns: whether the change is durable.
+    @discardableResult
+    package func changePins(
+        adding added: Set<String>, removing removed: Set<String>, evenIfFull: Bool = false
+    )
+        async throws -> Bool
+    {
+        let apply: @Sendable (WriteStage) throws -> Void = { stage in
             for pattern in added {
                 try stage.connection.run(
                     "INSERT OR IGNORE INTO pins(pattern, made) VALUES (?, ?)", .text(pattern),
@@ -176,7 +183,14 @@ extension ChunkStore {
                 try stage.connection.run("DELETE FROM pins WHERE pattern = ?", .text(pattern))
             }
         }
+        var isDurable = true
+        if evenIfFull {
+            isDurable = try await index.writer.transactionEvenIfFull(apply)
+        } else {
+            try await index.writer.transaction(apply)
+        }
         index.catalog.notePins()
+        return isDurable
     }
 
     /// Sets the function that finds the content that pinned names protect in addition to their own blobs. By

@@ -14,6 +14,7 @@ package final class AtomicFile: Sendable {
         /// The value of `errno`.
         package let code: Int32
 
+        package var isNoSpace: Bool { code == ENOSPC || code == EDQUOT }
         package var reason: String { String(cString: strerror(code)) }
         package var description: String { "cannot write \(path): \(reason)" }
     }

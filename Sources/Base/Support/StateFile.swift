@@ -17,9 +17,17 @@ package struct StateFile: Sendable {
 
     package let path: String
     private let mode: mode_t
+    private let usesReserve: Bool
 
-    /// - Parameter mode: the permissions of the file, reduced by the umask.
-    package init(_ path: String, mode: mode_t = 0o600) { (self.path, self.mode) = (path, mode) }
+    /// - Parameters:
+    ///   - mode: the permissions of the file, reduced by the umask.
+    ///   - usesReserve: whether the file is saved through the `DiskReserve` when the disk is full. That is for state
+    ///     without which a rollback or a setting would fail; counters and caches must not use the reserve up.
+    package init(_ path: String, mode: mode_t = 0o600, usesReserve: Bool = false) {
+        self.path = path
+        self.mode = mode
+        self.usesReserve = usesReserve
+    }
 
     package func read() throws(TextFileError) -> [UInt8]? {
         do { return try TextFile(path, limit: Self.sizeLimit).bytes } catch {
@@ -36,7 +44,14 @@ package struct StateFile: Sendable {
     /// Creates the file's directory with mode 0700 if it is missing, but not the directories above it.
     package func write(_ bytes: some Collection<UInt8>) throws(AtomicFile.Failure) {
         if let slash = path.lastIndex(of: "/") { mkdir(String(path[..<slash]), 0o700) }
-        try AtomicFile.write(bytes, to: path, mode: mode)
+        let reserve = usesReserve ? DiskReserve(for: path) : nil
+        do { try AtomicFile.write(bytes, to: path, mode: mode) } catch {
+            guard error.isNoSpace, let reserve else { throw error }
+            if reserve.write(Array(bytes), to: path) { return }
+            // The reserve has released the spares that it could not overwrite.
+            return try AtomicFile.write(bytes, to: path, mode: mode)
+        }
+        reserve?.refill(toFit: bytes.count)
     }
 
     package func load() async throws -> [UInt8]? { try await Self.onThread { try read() } }

@@ -98,7 +98,12 @@ package actor ManagedPins {
     {
         try await save(change)
         let unused = ledger.unused
-        if !added.isEmpty || !unused.isEmpty { try await store.changePins(adding: added, removing: unused) }
+        if !added.isEmpty || !unused.isEmpty {
+            // Owners set their pins again at every start. A pin that a restart could bring back stays in the ledger.
+            guard try await store.changePins(adding: added, removing: unused, evenIfFull: true) else {
+                return
+            }
+        }
         try await save { $0.forgetUnused() }
     }
 

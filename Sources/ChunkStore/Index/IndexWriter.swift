@@ -115,6 +115,22 @@ package final class IndexWriter: Sendable {
             frees: frees, prepare: { _ in }, apply: { stage, _ in try apply(stage) }, visible: visible)
     }
 
+    /// Like `transaction`, but keeps the commit in memory if the disk has no room for it. The caller must repeat the
+    /// change at the next start, because a restart before space is available undoes it.
+    /// - Returns: whether the commit is durable.
+    func transactionEvenIfFull<Value: Sendable>(
+        _ apply: @escaping @Sendable (WriteStage) throws -> Value,
+        visible: @escaping @Sendable (Value) -> Void = { _ in }
+    ) async throws -> Bool {
+        do {
+            _ = try await transaction(apply, visible: visible)
+            return true
+        } catch let error where Self.reported(error) as? StoreError == .noSpace {
+            _ = try await transaction(frees: true, apply, visible: visible)
+            return false
+        }
+    }
+
     /// Like `perform`, but the operation may wait up to `delay` to be grouped with others. Nil commits
     /// immediately.
     /// - Parameter spacing: how long after the previous commit the operation may wait, if that is later.

@@ -47,7 +47,10 @@ package struct RunFile: Codable, Sendable, Equatable {
         do { data = try encoder.encode(self) } catch {
             throw CommandFailure(.cannotCreate, "cannot write \(path): \(error)")
         }
-        try PrivateFile.write(data, to: path)
+        // Runners and a rollback at the site must reach a node that has restarted on a full disk.
+        do { try StateFile(path, usesReserve: true).write(data) } catch {
+            throw CommandFailure(.cannotCreate, "\(error)")
+        }
     }
 
     /// Reads the file at `path`. Returns nil if it does not exist.

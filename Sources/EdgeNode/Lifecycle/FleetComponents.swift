@@ -34,6 +34,8 @@ struct FleetComponents: Sendable {
     ) {
         let folder = DataDirectory(serving.configuration.node.dataDirectory)
         let logger = persistent.output.logger("fleet")
+        // The head office's settings must arrive on a full disk too.
+        if serving.configuration.settingsOwner != nil { DiskReserve.create(in: folder.path) }
         persistent.contentPolicy.connect(Self.prefetcher(serving, persistent))
         let pins = ManagedPins(persistent.store, file: folder.managedPins, logger: logger) {
             [content = persistent.hosting.content] names, owner in

@@ -30,7 +30,7 @@ package struct SavedSettings: Codable, Sendable, Equatable {
     package init() {}
 
     package static func file(in dataDirectory: String) -> StateFile {
-        StateFile(dataDirectory + "/fleet/settings.json")
+        StateFile(dataDirectory + "/fleet/settings.json", usesReserve: true)
     }
 
     /// Without a readable file, the profile's settings count as new. Blocks.

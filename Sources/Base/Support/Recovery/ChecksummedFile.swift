@@ -15,7 +15,7 @@ struct ChecksummedFile: Sendable {
     func write(_ payload: [UInt8]) throws {
         // A corrupt inode can look like a directory, which no rename replaces.
         rmdir(path)
-        try StateFile(path).write(Self.header(for: payload) + payload)
+        try StateFile(path, usesReserve: true).write(Self.header(for: payload) + payload)
     }
 
     private static func header(for payload: [UInt8]) -> [UInt8] {

@@ -2,14 +2,16 @@ import Glibc
 import Logging
 
 /// A JSON state file with a checksummed copy in `PATH.copy`, so that its value survives the loss of either.
-/// The caller serializes writes.
+/// It is saved on a full disk too, if there is a `DiskReserve`. The caller serializes writes.
 package struct MirroredFile<Value: Codable & Sendable>: Sendable {
     private let file: StateFile
     private let copy: ChecksummedFile
     private let logger: Logger
 
     package init(_ path: String, logger: Logger) {
-        (file, copy, self.logger) = (StateFile(path), ChecksummedFile(path: path + ".copy"), logger)
+        file = StateFile(path, usesReserve: true)
+        copy = ChecksummedFile(path: path + ".copy")
+        self.logger = logger
     }
 
     /// Returns the value, and repairs the file or its copy if one is damaged. Blocks.

@@ -27,7 +27,7 @@ package final class InventoryStore: SiteLogins, InventorySource {
     private let writing = AsyncMutex()
 
     package init(directory: String, logger: Logger) async {
-        let file = StateFile("\(directory)/inventory.jsonl")
+        let file = StateFile("\(directory)/inventory.jsonl", usesReserve: true)
         var inventory = Inventory()
         var problem: Problem?
         do {
@@ -133,13 +133,16 @@ package final class InventoryStore: SiteLogins, InventorySource {
         var (inventory, appends) = state.withLock { ($0.index.inventory, $0.appends.take()) }
         let descriptor = open(file.path, O_WRONLY | O_APPEND | O_CLOEXEC)
         defer { if descriptor >= 0 { close(descriptor) } }
-        guard descriptor >= 0, let appends, appends < inventory.count + 100 else {
+        func rewrite() throws -> Int {
             inventory.merge(change)
             try file.write(inventory.encoded)
             return 0
         }
+        guard descriptor >= 0, let appends, appends < inventory.count + 100 else { return try rewrite() }
         var code = change.encoded.withUnsafeBytes { writeAll($0, to: descriptor) }
         if code == 0, fdatasync(descriptor) != 0 { code = errno }
+        // Only a whole file can be saved through the reserve.
+        if code == ENOSPC || code == EDQUOT { return try rewrite() }
         guard code == 0 else {
             throw CommandFailure(.inputOutput, "cannot write \(file.path): \(ErrorMessage.system(code))")
         }

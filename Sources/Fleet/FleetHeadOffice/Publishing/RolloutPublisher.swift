@@ -34,7 +34,7 @@ actor RolloutPublisher {
         self.logger = logger
         let clock = site.environment.value.clock
         started = (clock.milliseconds, clock.now)
-        file = StateFile("\(directory)/drafts.json")
+        file = StateFile("\(directory)/drafts.json", usesReserve: true)
         do {
             let saved = try file.read([String: PublishedRollout].self) ?? [:]
             savedRecords.update { $0 = saved }

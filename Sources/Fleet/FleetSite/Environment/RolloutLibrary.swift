@@ -36,6 +36,12 @@ package final class RolloutLibrary: Sendable {
             }
         }
         lists = Watched(found)
+        if !found.isEmpty { Self.createReserve(beside: directory) }
+    }
+
+    /// A node with a rollout must be able to roll it back on a full disk. Blocks.
+    private static func createReserve(beside directory: String) {
+        DiskReserve.create(in: String(directory[..<(directory.lastIndex(of: "/") ?? directory.endIndex)]))
     }
 
     package var rollouts: [Rollout] { lists.value.values.map(\.rollout) }
@@ -59,7 +65,11 @@ package final class RolloutLibrary: Sendable {
                 throw Refusal(
                     description: "a node has at most \(Rollout.countLimit) rollouts; remove one first")
             }
-            try await StateFile("\(directory)/\(new.name)\(Self.suffix)").save(signed.bytes)
+            if all.isEmpty {
+                try await StateFile.onThread { [directory] in Self.createReserve(beside: directory) }
+            }
+            try await StateFile("\(directory)/\(new.name)\(Self.suffix)", usesReserve: true).save(
+                signed.bytes)
             lists.update { $0[new.name] = signed }
             return true
         }

@@ -24,7 +24,7 @@ final class ReleaseFollower: Sendable {
         self.enrollment = enrollment
         self.logger = logger
         let path = "\(directory)/releases.json"
-        file = StateFile(path)
+        file = StateFile(path, usesReserve: true)
         var decisions: [String: SiteRelease.Decision] = [:]
         do {
             if let saved = try file.read(Saved.self), saved.enrollment == enrollment {

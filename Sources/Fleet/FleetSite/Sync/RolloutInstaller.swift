@@ -135,7 +135,7 @@ struct RolloutInstaller {
             reference.checked = .now
             moved.append(reference)
         }
-        if !moved.isEmpty { try await store.setReferences(moved) }
+        if !moved.isEmpty { try await store.setReferences(moved, evenIfFull: true) }
     }
 
     private mutating func survey(_ revision: Rollout, _ plan: SitePlan) async throws -> SitePlan.Survey {

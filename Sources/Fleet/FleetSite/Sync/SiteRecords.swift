@@ -40,7 +40,7 @@ package final class SiteRecords: Sendable {
                 Problem(.rolloutRecordsCorrupt, subject: "\(directory)/active.json", ["reason": "\(error)"]))
             records = Watched([:])
         }
-        initialFile = StateFile("\(directory)/initial.json")
+        initialFile = StateFile("\(directory)/initial.json", usesReserve: true)
         do { initialRollouts = Watched(try initialFile.read(Set<String>.self)) } catch {
             logger.error(
                 "\(directory)/initial.json is corrupt; all rollouts wait for their windows: \(error)")

@@ -150,7 +150,7 @@ package struct IdentityFiles: Sendable {
                 enrollment.proxy = saved.proxy
             }
             let bytes = try JSONCoding.encode(enrollment)
-            try StateFile(site.enrollment).write(bytes)
+            try StateFile(site.enrollment, usesReserve: true).write(bytes)
             synchronize { $0.enrollment = bytes }
             return true
         }
@@ -175,7 +175,7 @@ package struct IdentityFiles: Sendable {
                 try installDowngradeGuard()
             }
             let bytes = try JSONCoding.encode(next)
-            try StateFile(client.enrollment).write(bytes)
+            try StateFile(client.enrollment, usesReserve: true).write(bytes)
             synchronize { $0.enrollment = bytes }
             return true
         }
@@ -211,7 +211,7 @@ package struct IdentityFiles: Sendable {
     package func save(_ names: LearnedNames) throws {
         let bytes = try names.encoded()
         try locked {
-            try StateFile(folder.names).write(bytes)
+            try StateFile(folder.names, usesReserve: true).write(bytes)
             synchronize { $0.names = bytes }
         }
     }
