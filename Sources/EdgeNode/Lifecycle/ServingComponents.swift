@@ -331,7 +331,7 @@ struct ServingComponents: Sendable {
                     service.clientNodes(ofSite: site).map {
                         KnownClientNode(key: "\($0.state.key)", name: $0.state.name)
                     }
-                }),
+                }, tagConflicts: service.tagConflictNotes(at:)),
             SettingsRoutes.handlers(enrollment, reports: service.reports(ofSites:)),
             DiagnosticRoutes.handlers(service),
             ContentRoutes.handlers(contents, access: access),

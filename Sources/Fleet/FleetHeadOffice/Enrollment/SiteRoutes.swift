@@ -26,7 +26,8 @@ package struct SiteRoutes: Sendable {
     package static func handlers(
         _ service: EnrollmentService, nodeTokens: any NodeTokenRegistry,
         candidates: @escaping EnrollmentService.Candidates, reports: @escaping EnrollmentService.Reports,
-        clientNodes: @escaping EnrollmentService.ClientNodes
+        clientNodes: @escaping EnrollmentService.ClientNodes,
+        tagConflicts: @escaping @Sendable ([SiteIdentity]) -> [String]
     ) -> [OperatorHandler] {
         let routes = Self(
             service: service, nodeTokens: nodeTokens, candidates: candidates, reports: reports,
@@ -34,7 +35,12 @@ package struct SiteRoutes: Sendable {
         return [
             list.handler { name, _ in try await routes.listing(of: name) },
             change.handler { change, _ in
-                let reply = try await routes.apply(change)
+                var reply = try await routes.apply(change)
+                if [.add, .set, .adopt].contains(change.action) {
+                    let notes = tagConflicts(
+                        reply.sites.map { SiteIdentity(name: $0.name, labels: $0.labels) })
+                    if !notes.isEmpty { reply.notes = (reply.notes ?? []) + notes }
+                }
                 return change.action == .set ? service.addingSettings(to: reply, reports: reports) : reply
             },
         ]

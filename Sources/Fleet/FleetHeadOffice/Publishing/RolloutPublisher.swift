@@ -79,7 +79,7 @@ actor RolloutPublisher {
         }
         return HeadOfficePlan(
             name, last: list?.rollout, isOwn: list?.signer == key.id, record: records[name],
-            reported: reported,
+            reported: reported, others: lists.values.map(\.rollout).filter { $0.name != name },
             now: environment.clock.seconds)
     }
 
@@ -151,7 +151,7 @@ actor RolloutPublisher {
         let plan = plan(for: name)
         var change = try plan.create(draft, resolvedTo: content, author: context.author)
         change.notes = notes + change.notes
-        return (plan, change)
+        return (plan, namingWinners(change, of: plan))
     }
 
     func rollBack(_ name: String, to revision: Int?, _ context: ChangeContext) async throws -> RolloutChange {
@@ -160,7 +160,7 @@ actor RolloutPublisher {
             let plan = plan(for: name)
             _ = try plan.existing()
             try plan.require(revision: context.expectedRevision)
-            let change = try plan.rollBack(to: revision, author: context.author)
+            let change = namingWinners(try plan.rollBack(to: revision, author: context.author), of: plan)
             if let list = change.list {
                 try await context.authorize(list.content)
                 try await commit(change, to: name)

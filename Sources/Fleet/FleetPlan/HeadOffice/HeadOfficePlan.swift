@@ -29,19 +29,23 @@ package struct HeadOfficePlan: Sendable {
     package let current: Rollout?
     let record: PublishedRollout?
     private let isReported: Bool
+    private let others: [Rollout]
     /// Seconds since 1970.
     private let now: Int64
     /// The newest list that a site reports, if it is newer than `last`. This node has then been restored or reverted.
     package let lostList: NodeReport.Entry?
 
-    /// - Parameter reported: what the nodes whose reports count say about the rollout.
+    /// - Parameters:
+    ///   - reported: what the nodes whose reports count say about the rollout.
+    ///   - others: the newest lists of the other rollouts.
     package init(
         _ name: String, last: Rollout?, isOwn: Bool, record: PublishedRollout?, reported: [NodeReport.Entry],
-        now: Int64
+        others: [Rollout] = [], now: Int64
     ) {
         self.name = name
         self.last = last
         self.record = record
+        self.others = others
         self.now = now
         current = isOwn && last?.removed == false ? last : nil
         isReported = !reported.isEmpty
@@ -79,9 +83,14 @@ package struct HeadOfficePlan: Sendable {
                 + (newest == nil ? "list" : "history \(name)"))
     }
 
-    /// Returns the revision after `last`, numbered so that the sites with a lost list accept it.
+    /// Returns the revision after `last`, numbered so that the sites with a lost list accept it, and so that it is newer
+    /// than the rollouts with which it may share a tag.
     private func revision(of content: Rollout.Content, _ delivery: Rollout.Delivery) -> Rollout {
         var next = Rollout(name, after: last, content, delivery, now: now)
+        let tags = Set(content.images.compactMap(\.tag))
+        let rivals = others.filter { $0.content.images.contains { $0.tag.map(tags.contains) == true } }
+        next.serial = max(next.serial, rivals.map { $0.id + 1 }.max() ?? 0)
+        next.id = next.serial
         guard let lostList else { return next }
         next.serial = max(next.serial, lostList.serial + 1)
         next.id = next.serial
