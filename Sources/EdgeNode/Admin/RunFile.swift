@@ -1,7 +1,6 @@
 import FoundationEssentials
 import Glibc
 import Logging
-import NodeCluster
 import Support
 
 /// The file that tells commands how to reach a running node. It contains the control address and a token that
