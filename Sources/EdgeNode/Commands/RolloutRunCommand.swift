@@ -1,4 +1,5 @@
 import ArgumentParser
+import FleetHeadOffice
 import FleetModel
 import FleetSite
 import Glibc
@@ -9,12 +10,15 @@ import Support
 /// It never enters the data directory, which would switch the process, and so the program, to the node's user.
 struct RolloutRunCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "run", abstract: "At a site, run a program for each revision that becomes active.",
+        commandName: "run", abstract: "At a site, run a program each time a rollout's content changes.",
         discussion: """
             Runs until it is stopped, and reports each result to the head office. Canaries wait for the result, \
             also while this command is stopped, until you use --retire. The program runs as the caller, with \
             ROLLOUT_NAME, ROLLOUT_REVISION and ROLLOUT_IMAGES (one per line, with digests) in its environment. \
-            If it exits with 75, it is started again later.
+            It starts only within the revision's window. If it exits with 75, it is started again later.
+
+            At the head office or with --url, --retry starts the program again wherever it has failed. \
+            At a site, it does so on that node, even if the program has succeeded.
 
             EXAMPLES
               edgenode rollout run till -- docker compose -f /srv/till/compose.yaml up -d --wait
@@ -27,11 +31,11 @@ struct RolloutRunCommand: AsyncParsableCommand {
     @Argument(help: "The rollout's name.") var name: String
     @Option(help: ArgumentHelp("How long the program may take before it is killed.", valueName: "time"))
     var timeout = "15m"
-    @Flag(help: "Make the runner start the program again for the active revision, and exit.") var retry =
-        false
+    @Flag(help: "Make the runners start the program again for the active revision, and exit.")
+    var retry = false
     @Flag(help: "Stop waiting for results from this node, and exit. Stop the runner first.") var retire =
         false
-    @OptionGroup var options: ConfigurationOptions
+    @OptionGroup var location: NodeAddressOptions
     @Argument(parsing: .postTerminator, help: "The program and its arguments, after --.") var program:
         [String] = []
 
@@ -41,13 +45,12 @@ struct RolloutRunCommand: AsyncParsableCommand {
         }
         let limit = try DurationText.parse(timeout, option: "--timeout")
         guard limit > .zero else { throw CommandFailure(.usage, "--timeout must be longer than zero") }
-        let node = try options.loadForRunningNode()
-        if retry {
-            let reply = try await send(.init(.retry, name), to: node)
-            return Terminal.show(
-                reply.changed
-                    ? "the runner of \(name) will start its program again" : "\(name) has no result yet")
+        if retry { return try await requestRetry() }
+        guard location.url == nil else {
+            throw CommandFailure(
+                .usage, "--url needs --retry; a runner works only with its own machine's node")
         }
+        let node = try location.options.loadForRunningNode()
         if retire {
             try lock(node)
             let reply = try await send(.init(.retire, name), to: node)
@@ -60,8 +63,10 @@ struct RolloutRunCommand: AsyncParsableCommand {
         Terminal.printError("edgenode: waiting for revisions of \(name)")
         let release = ReleaseProgram(words: program, timeout: limit)
         var pause = Self.pauses.lowerBound
+        var poll = RunnerService.Request(.poll, name)
+        poll.isIdle = true
         while true {
-            guard let revision = try await deliver(.init(.poll, name), to: node).due else {
+            guard let revision = try await deliver(poll, to: node).due else {
                 try await Task.sleep(for: .seconds(1))
                 continue
             }
@@ -79,6 +84,26 @@ struct RolloutRunCommand: AsyncParsableCommand {
         }
     }
 
+    private func requestRetry() async throws {
+        if let url = try location.url ?? location.options.loginURL() {
+            return try await retryAtAllSites(try NodeClient(url: url))
+        }
+        let reply = try await send(.init(.retry, name), to: try location.options.loadForRunningNode())
+        if reply.isOwn == true { return try await retryAtAllSites(try location.client()) }
+        if let window = reply.window {
+            return Terminal.show("the runner of \(name) will start its program in the window \(window)")
+        }
+        Terminal.show(
+            reply.changed ? "the runner of \(name) will start its program again" : "\(name) has no result yet"
+        )
+    }
+
+    private func retryAtAllSites(_ headOffice: NodeClient) async throws {
+        let change = try await headOffice.call(RolloutRoutes.retry, RolloutRequest(name, ()))
+        for note in change.notes { Terminal.printError("note: \(note)") }
+        Terminal.show("the program of \(name) will start again wherever it has failed")
+    }
+
     /// - Returns: nil if a signal has told the command to stop.
     private func run(
         _ release: ReleaseProgram, for revision: RunnerService.Revision, at node: NodeConfiguration
@@ -88,7 +113,7 @@ struct RolloutRunCommand: AsyncParsableCommand {
         func report(_ status: RunStatus) -> RunnerService.Request {
             .init(.report, name, id: revision.id, status: status)
         }
-        // The node may have another revision by now, or give up on one that keeps being interrupted.
+        // By now, the node may have another revision, or the window may have closed.
         guard try await deliver(report(RunStatus(.running)), to: node).due?.id == revision.id else {
             return RunStatus(.pending)
         }

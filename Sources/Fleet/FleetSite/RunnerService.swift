@@ -12,7 +12,7 @@ package struct RunnerService: Sendable {
             /// Registers the runner, and asks for a revision to run.
             case poll
             case report
-            /// Discards the active revision's result.
+            /// Discards the active revision's result on this node.
             case retry
             case retire
             /// Reports to the uplinks now, and waits until one has accepted a report.
@@ -24,6 +24,8 @@ package struct RunnerService: Sendable {
         /// For `report`: the revision's `id`, and its status.
         package var id: UInt64?
         package var status: RunStatus?
+        /// For `poll`: true if the caller has the runner's lock, so that no program is running.
+        package var isIdle: Bool?
 
         package init(_ action: Action, _ name: String, id: UInt64? = nil, status: RunStatus? = nil) {
             self.name = name
@@ -41,6 +43,10 @@ package struct RunnerService: Sendable {
         package var due: Revision?
         /// After a successful `confirm`: the number of the site's enrolled nodes whose keys sort before this node's.
         package var position: Int?
+        /// After `retry`: the window for which the program waits.
+        package var window: String?
+        /// After `retry`: true if nothing was changed because this node has created the rollout.
+        package var isOwn: Bool?
     }
 
     let ledger: RunLedger
@@ -55,17 +61,20 @@ package struct RunnerService: Sendable {
         }
         let changed: Bool
         switch request.action {
-        case .poll: changed = try await register(name)
-        case .report: changed = try await record(request)
-        case .retry: changed = try await discardResult(of: name)
+        case .poll: changed = try await register(name, isIdle: request.isIdle == true)
+        case .report where request.status?.state == .running: return try await start(request)
+        case .report: changed = try await finish(request)
+        case .retry: return try await retry(name)
         case .retire: changed = try await ledger.update(name) { $0 = nil }
         case .confirm: return try await confirm()
         }
-        if changed {
-            // Without an entry, no change of progress would cause a report.
-            reporter.link.send(reporter.entries[name] == nil ? .reportRequested : .tick)
-        }
-        return Reply(changed: changed, due: dueRevision(of: name))
+        if changed { reportChange(of: name) }
+        return Reply(changed: changed, due: dueTarget(of: name).map(revision))
+    }
+
+    private func reportChange(of name: String) {
+        // Without an entry, no change of progress would cause a report.
+        reporter.link.send(reporter.entries[name] == nil ? .reportRequested : .tick)
     }
 
     private func confirm() async throws -> Reply {
@@ -80,10 +89,13 @@ package struct RunnerService: Sendable {
         return Reply(changed: false, position: reporter.environment.value.siteKeys?.count { $0 < own } ?? 0)
     }
 
-    private func register(_ name: String) async throws -> Bool {
-        if let list = reporter.library.lists.value[name], list.signer == reporter.key.id,
-            !list.rollout.removed
-        {
+    private func isOwn(_ name: String) -> Bool {
+        guard let list = reporter.library.lists.value[name] else { return false }
+        return list.signer == reporter.key.id && !list.rollout.removed
+    }
+
+    private func register(_ name: String, isIdle: Bool) async throws -> Bool {
+        if isOwn(name) {
             throw CommandFailure(.usage, "this node has created \(name); run the command on a site's node")
         }
         let names = ledger.runs.value.keys
@@ -94,42 +106,71 @@ package struct RunnerService: Sendable {
             )
         }
         try await ledger.createLockFile(of: name)
-        return try await ledger.update(name) { $0 = $0 ?? RunRecord() }
+        return try await ledger.update(name) { record in
+            record = record ?? RunRecord()
+            if isIdle { record?.noteIdleRunner(ledger.target(of: name)) }
+        }
     }
 
-    private func record(_ request: Request) async throws -> Bool {
-        guard let id = request.id, let status = request.status,
+    private func validated(_ report: Request) throws -> (id: UInt64, status: RunStatus) {
+        guard let id = report.id, let status = report.status,
             status.output?.utf8.count ?? 0 <= RunStatus.outputLimit
         else {
             throw CommandFailure(.usage, "a report needs an id and a status with at most 400 bytes of output")
         }
-        if status.state == .running { await reporter.environment.value.publishClientSettings() }
-        let active = ledger.activeRevision(of: request.name)
-        let number = active?.id == id ? active?.number : nil
-        return try await ledger.update(request.name) { $0?.record(status, of: id, number: number) }
+        return (id, RunStatus(status.state, exitStatus: status.exitStatus, output: status.output))
     }
 
-    private func discardResult(of name: String) async throws -> Bool {
-        guard let state = ledger.status(of: name)?.state else {
+    /// The reply names the revision only if the program may start.
+    private func start(_ request: Request) async throws -> Reply {
+        let name = request.name
+        let id = try validated(request).id
+        await reporter.environment.value.publishClientSettings()
+        guard let target = dueTarget(of: name), target.revision.id == id else { return Reply(changed: false) }
+        let isStarted = Watched(false)
+        let changed = try await ledger.update(name) { record in
+            let mayStart = record?.start(target, at: ledger.time(for: target)) == true
+            isStarted.update { $0 = mayStart }
+        }
+        if changed { reportChange(of: name) }
+        return Reply(changed: changed, due: isStarted.value ? revision(of: target) : nil)
+    }
+
+    private func finish(_ request: Request) async throws -> Bool {
+        let (id, status) = try validated(request)
+        let target = ledger.target(of: request.name)
+        return try await ledger.update(request.name) { $0?.finish(status, of: id, target) }
+    }
+
+    private func retry(_ name: String) async throws -> Reply {
+        if isOwn(name) { return Reply(changed: false, isOwn: true) }
+        guard let status = ledger.status(of: name) else {
             throw CommandFailure(
                 .usage,
                 "\(name) has no runner on this node; start one: systemctl enable --now edgenode-run@\(name)")
         }
-        guard state == .failed || state == .succeeded else { return false }
-        return try await ledger.update(name) { $0?.discardResult() }
+        if status.hasResult {
+            _ = try await ledger.update(name) { $0?.discardResult() }
+            reportChange(of: name)
+        }
+        return Reply(changed: status.hasResult, window: ledger.status(of: name)?.window)
     }
 
-    private func dueRevision(of name: String) -> Revision? {
-        guard var active = ledger.activeRevision(of: name), ledger.runs.value[name]?.isDue(active.id) == true
+    private func dueTarget(of name: String) -> RunTarget? {
+        guard let target = ledger.target(of: name),
+            ledger.runs.value[name]?.isDue(target, at: ledger.time(for: target)) == true
         else { return nil }
-        if let follower = ledger.follower {
-            // A program that cannot pull would fail, and stop a canary.
-            return reporter.isConnected && follower.rollouts.value.isPullable(name) ? active : nil
-        }
+        if ledger.follower != nil { return reporter.isConnected ? target : nil }
         // A local rollback saves the active revision before it switches the tags.
-        guard agent.settledRevision(of: name) == active.number else { return nil }
+        return agent.settledRevision(of: name) == target.revision.number ? target : nil
+    }
+
+    /// Returns the revision with its images named as this machine's clients pull them.
+    private func revision(of target: RunTarget) -> Revision {
+        var revision = target.revision
+        guard ledger.follower == nil else { return revision }
         let prefetcher = reporter.environment.value.prefetcher
-        active.images = active.images.map { $0.qualified(prefetcher) }
-        return active
+        revision.images = revision.images.map { $0.qualified(prefetcher) }
+        return revision
     }
 }

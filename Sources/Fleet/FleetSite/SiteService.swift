@@ -30,14 +30,16 @@ package final class SiteService: Sendable {
         node = initial.node.key.id
         environment = Watched(initial)
         library = RolloutLibrary(directory: directory, logger: logger)
-        agent = SiteAgent(library, records, environment, logger: logger)
         var follower: ReleaseFollower?
         if initial.isClientNode {
             follower = ReleaseFollower(
                 directory: directory, enrollment: initial.clientEnrollmentID, logger: logger)
         }
-        let runs = RunLedger(directory: directory, records: records, follower: follower)
         clientNodes = ClientNodeStore(directory: directory, clock: initial.clock, logger: logger)
+        let runs = RunLedger(
+            directory: directory, records: records, library: library, clientNodes: clientNodes.table,
+            follower: follower, environment)
+        agent = SiteAgent(library, records, environment, logger: logger)
         reporter = Reporter(
             library, agent: agent, runs: runs, table: table, clientNodes: clientNodes.table, environment,
             logger: logger)
@@ -177,6 +179,9 @@ package final class SiteService: Sendable {
             includesOtherZones: includesOtherZones, active: progress.compactMapValues(\.activeRevision))
     }
 
+    /// On a client node, only runners wait for windows.
+    private var hasWindows: Bool { !environment.value.isClientNode || !reporter.runs.runs.value.isEmpty }
+
     private func watchRollouts() {
         // `site.problems` does not repeat failed rollouts.
         logger.problems.watch(.node("rollouts")) { [weak self] in
@@ -186,9 +191,9 @@ package final class SiteService: Sendable {
             self?.progress.flatMap { name, progress in progress.otherProblems(of: name) } ?? []
         }
         logger.problems.watch(.site("time zone")) { [weak self] in
-            guard let zone = self?.environment.value.timeZone, FleetClock.rules(of: zone) == nil else {
-                return []
-            }
+            guard let self, hasWindows, let zone = environment.value.timeZone,
+                FleetClock.rules(of: zone) == nil
+            else { return [] }
             return [Problem(.timeZoneUnknown, subject: zone)]
         }
     }

@@ -17,7 +17,10 @@ extension ProblemCode {
         "rollout_failed", .error,
         summary: "a rollout has failed",
         text: "rollout {subject} failed: {reason}",
-        remedy: "to compare with other sites, run edgenode rollout status {subject:shell} at the head office")
+        remedy: """
+            to compare with other sites, run edgenode rollout status {subject:shell} at the head office; if a \
+            runner's program has failed, edgenode rollout run {subject:shell} --retry starts it again
+            """)
 
     package static let rolloutRunFailed = ProblemCode(
         "rollout_run_failed", .error,
@@ -25,7 +28,7 @@ extension ProblemCode {
         text: "rollout {subject}: the active revision {revision} has failed: {reason}",
         remedy: """
             see the program's output on the site's page at the head office, and release a revision that \
-            works
+            works; to start the program again, run edgenode rollout run {subject:shell} --retry
             """)
 
     package static let rolloutSettingsFailed = ProblemCode(

@@ -186,6 +186,19 @@ actor RolloutPublisher {
         }
     }
 
+    func retry(_ name: String, _ context: ChangeContext) async throws -> RolloutChange {
+        try await lock.locked { @Sendable [self] in
+            try requireDecision(on: name)
+            let plan = plan(for: name)
+            let current = try plan.existing()
+            try plan.require(revision: context.expectedRevision)
+            try await context.authorize(current.content)
+            try await commit(try plan.retry(), to: name)
+            let notes = current.delivery.window.map { ["programs start only in the window \($0)"] }
+            return RolloutChange(name: name, revision: current.revision, notes: notes ?? [])
+        }
+    }
+
     func remove(_ name: String) async throws -> RolloutChange {
         try await lock.locked { @Sendable [self] in
             let change = try plan(for: name).remove()

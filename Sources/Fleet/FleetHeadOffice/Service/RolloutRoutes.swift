@@ -29,6 +29,11 @@ package struct RolloutRoutes: Sendable {
         webPages: .refused(noStore: false), request: .rollout, response: .json(.snakeCase.withNewline),
         failures: .fleet, audit: recording("promote"))
 
+    package static let retry = OperatorRoute<RolloutRequest<Void>, RolloutChange>(
+        .post, "/api/v1/rollouts/{name}/retry", summary: "to NAME/retry starts its failed programs again",
+        access: deployer, webPages: .refused(noStore: false), request: .rollout,
+        response: .json(.snakeCase.withNewline), failures: .fleet, audit: recording("retry"))
+
     /// The argument is the revision to return to, or nil for the previous one.
     package static let rollBack = OperatorRoute<RolloutRequest<Int?>, RolloutChange>(
         .post, "/api/v1/rollouts/{name}/rollback", summary: "to NAME/rollback rolls it back",
@@ -70,6 +75,11 @@ package struct RolloutRoutes: Sendable {
             promote.handler { request, caller in
                 try await fleet.replicator.change {
                     try await fleet.publisher.promote(request.name, routes.context(of: request, caller))
+                }
+            },
+            retry.handler { request, caller in
+                try await fleet.replicator.change {
+                    try await fleet.publisher.retry(request.name, routes.context(of: request, caller))
                 }
             },
             rollBack.handler { try await routes.rollBack($0, by: $1) },

@@ -21,8 +21,9 @@ struct ClientSessionState: Sendable {
             hasher.combine(name)
             hasher.combine(offer.isTargeted)
             hasher.combine(offer.active?.id)
-            hasher.combine(offer.release.decision?.order)
-            hasher.combine(offer.release.obstacle)
+            hasher.combine(offer.order)
+            hasher.combine(offer.obstacle)
+            hasher.combine(offer.retry)
         }
         hash = UInt64(truncatingIfNeeded: hasher.finalize())
     }

@@ -49,6 +49,10 @@ package struct ClientRunners: Sendable {
         if let runner = online.first(where: { $0.obstacle != nil }), let obstacle = runner.obstacle {
             progress.state = .failed
             progress.detail = "\(runner.name) cannot run the revision: \(obstacle)"
+        } else if let window = online.compactMap(\.status.window).first {
+            let waiting = online.filter { $0.status.window != nil }
+            progress.state = .waiting
+            progress.detail = "for the window \(window) to run the program on \(Self.names(of: waiting))"
         } else if let runner = online.first(where: \.status.isPostponed) {
             progress.state = .waiting
             progress.detail = "for the program to try again on \(runner.name)"
@@ -63,11 +67,13 @@ package struct ClientRunners: Sendable {
         site.nodes.compactMap { node in
             guard let runner = node.state.runners[rollout.name] else { return nil }
             // A rollout that was removed and created again repeats the numbers of its revisions.
-            let isSameRollout = revision != rollout.revision || runner.id == rollout.id
+            let isSameRollout = revision != rollout.revision || runner.id ?? 0 >= rollout.id
             guard revision != nil, runner.revision == revision, isSameRollout else {
                 return Runner(node: node, status: RunStatus(.pending), obstacle: runner.obstacle)
             }
             var status = runner.status
+            let awaitsRetry = node.presence == .on && runner.id ?? 0 < rollout.retry ?? 0
+            if status.state == .failed, awaitsRetry { status = RunStatus(.pending) }
             if status.state == .failed { status.machine = node.state.name }
             return Runner(node: node, status: status, obstacle: runner.obstacle)
         }

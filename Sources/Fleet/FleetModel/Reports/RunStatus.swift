@@ -1,3 +1,4 @@
+import Bandwidth
 import Support
 
 /// How far the program of `edgenode rollout run` is with the active revision (docs/rollouts.md).
@@ -26,6 +27,8 @@ package struct RunStatus: Codable, Sendable, Equatable {
     package var output: String?
     /// In a site's progress: the name of the client node on which the program has failed. Reports do not carry it.
     package var machine: String?
+    /// The window for which a pending program waits; nil if it may start now.
+    package var window: String?
 
     package init(_ state: State, exitStatus: Int? = nil, output: String? = nil) {
         self.state = state
@@ -41,7 +44,9 @@ package struct RunStatus: Codable, Sendable, Equatable {
     package var summary: String {
         switch state {
         case .pending where isPostponed: return "the program has postponed the revision" + lastLine
-        case .pending: return "the runner has not started the program"
+        case .pending:
+            if let window { return "the program waits for the window \(window)" }
+            return "the runner has not started the program"
         case .running: return "the program is running"
         case .succeeded: return "the program succeeded"
         case .failed:
@@ -65,7 +70,7 @@ package struct RunStatus: Codable, Sendable, Equatable {
             writer.writeText(name)
             writer.writeNumber(run.state.rank)
             writer.writeOptional(run.exitStatus.map { Int64($0) })
-            writer.writeBlock((run.output ?? "").utf8.suffix(detailLimit))
+            writer.writeBlock((run.window ?? run.output ?? "").utf8.suffix(detailLimit))
         }
     }
 
@@ -77,7 +82,12 @@ package struct RunStatus: Codable, Sendable, Equatable {
             let rank = try reader.readCount(limit: 255)
             var run = RunStatus(State.allCases.first { $0.rank == rank } ?? .pending)
             run.exitStatus = try reader.readOptional().map { Int($0) }
-            run.output = try reader.readTruncated()
+            let text = try reader.readTruncated()
+            if run.state == .pending, run.exitStatus == nil {
+                run.window = text.flatMap { try? WeekHours(parsing: $0) }?.description
+            } else {
+                run.output = text
+            }
             runs[name] = run
         }
         return runs
@@ -94,12 +104,27 @@ extension RolloutProgress {
         if run.state == .failed {
             progress.state = .failed
             progress.detail = run.summary
+        } else if let window = run.window {
+            progress.state = .waiting
+            progress.detail = "for the window \(window) to run the program"
         } else if run.isPostponed {
             progress.state = .waiting
             progress.detail = "for the program to try again" + run.lastLine
         } else if isCandidate, run.state != .succeeded {
             progress.state = .waiting
             progress.detail = run.state == .running ? "for the program to finish" : "for the runner to start"
+        }
+        return progress
+    }
+
+    /// Returns the progress of a node that has yet to hear of a retry, so that nobody takes its failure for the new result.
+    func awaitingRetry(on node: String) -> RolloutProgress {
+        guard let run, run.state == .failed else { return self }
+        var progress = self
+        progress.run = RunStatus(.pending)
+        if state == .failed, detail == run.summary {
+            progress.state = .pending
+            progress.detail = "the retry has not reached \(node), where \(run.summary)"
         }
         return progress
     }

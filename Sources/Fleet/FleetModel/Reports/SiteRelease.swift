@@ -7,11 +7,21 @@ package struct SiteRelease: Codable, Sendable, Equatable {
         package var id: UInt64
         package var number: Int
         package var images: [Rollout.Image]
+        /// The fingerprint of the content.
+        package var content: String?
+        /// The hours in which the program may start; nil for any time.
+        package var window: String?
+        /// The `retry` of the rollout's newest list.
+        package var retry: UInt64?
 
-        package init(_ rollout: Rollout) {
+        /// - Parameter order: that of the decision that has made the revision active. An operator's has no window.
+        package init(_ rollout: Rollout, order: Order? = nil, retry: UInt64? = nil) {
             id = rollout.id
             number = rollout.revision
             images = rollout.content.images
+            content = rollout.content.fingerprint
+            window = order?.time ?? 0 == 0 ? rollout.delivery.window : nil
+            self.retry = retry
         }
     }
 
@@ -67,7 +77,8 @@ package struct SiteRelease: Codable, Sendable, Equatable {
         self = try JSONLimits(lists: ["images": Rollout.imageLimit]).decode(Self.self, from: bytes)
         obstacle = obstacle?.shortened(toBytes: RolloutProgress.detailLimit)
         guard let active = decision?.active else { return }
-        guard (1...1 << 31).contains(active.number), active.id <= 1 << 53,
+        guard (1...1 << 31).contains(active.number), max(active.id, active.retry ?? 0) <= 1 << 53,
+            active.content?.utf8.count ?? 0 <= 64,
             active.images.allSatisfy({ $0.reference != nil })
         else { throw WireError.malformed("the active revision is invalid") }
     }

@@ -61,6 +61,13 @@ package struct Rollout: Codable, Sendable, Equatable {
         package var settings: String?
 
         package init() {}
+
+        /// A hash of the images and modules in any order. It leaves out the settings, which concern the node and not the
+        /// program of a runner.
+        package var fingerprint: String {
+            let names = images.map(\.text) + files.map { "\($0.name) \($0.h1 ?? "")" }
+            return String(Digest(of: Set(names).sorted().joined(separator: "\n").utf8).hex.prefix(32))
+        }
     }
 
     /// Who gets the content, and when.
@@ -116,6 +123,8 @@ package struct Rollout: Codable, Sendable, Equatable {
     package var released: Release?
     /// The recent revisions that were withdrawn or rolled back; nil if there are none.
     package var withdrawn: [Int]?
+    /// The serial with which an operator last asked for the failed programs to start again; nil if none has.
+    package var retry: UInt64?
 
     /// Creates the revision that follows `last`. Serials follow the clock where possible, so that they keep growing
     /// after the signer has lost its data.
@@ -163,7 +172,7 @@ package struct Rollout: Codable, Sendable, Equatable {
         if !MemberRecord.isName(name) || name.hasPrefix(".") {
             return "a rollout's name must be 1 to 63 letters, digits, dots and dashes, such as till"
         }
-        if !(1...1 << 31).contains(revision) || id > serial || serial > 1 << 53 {
+        if !(1...1 << 31).contains(revision) || max(id, retry ?? 0) > serial || serial > 1 << 53 {
             return "the revision or serial is out of range"
         }
         if let released {

@@ -254,7 +254,8 @@ struct SiteReports {
                         ? "" : "run edgenode fleet approve, or ")
                     + "create the rollout again")
         } else if let entry, entry.serial >= rollout.id, entry.progress.state != .untargeted, !missesCanary {
-            return entry.progress.ignoringClients(isCandidate: !rollout.promoted)
+            let reported = entry.progress.ignoringClients(isCandidate: !rollout.promoted)
+            return entry.serial < rollout.retry ?? 0 ? reported.awaitingRetry(on: source.node.name) : reported
         } else if missesCanary || !rollout.targets(claimed) {
             progress.detail =
                 "fleet.site or fleet.labels on node \(source.node.name) differs from the site list"

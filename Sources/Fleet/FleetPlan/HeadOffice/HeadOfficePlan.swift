@@ -107,6 +107,8 @@ package struct HeadOfficePlan: Sendable {
         var rollout = rollout
         let withdrawn = log.revisions.filter(\.outcome.isAbandoned).map(\.revision)
         rollout.withdrawn = withdrawn.isEmpty ? nil : withdrawn
+        // A site that was offline has yet to hear of the retry.
+        rollout.retry = rollout.retry ?? current?.retry
         var next = record ?? PublishedRollout(draft: draft)
         next.append(rollout, after: current)
         next.draft = draft
@@ -191,6 +193,14 @@ package struct HeadOfficePlan: Sendable {
         var next = record
         next?.log = log
         return Change(list: rollout, record: next, isRecordFirst: false)
+    }
+
+    /// Signs the current revision again, so that the programs that have failed start once more.
+    package func retry() throws(CommandFailure) -> Change {
+        var rollout = try existing()
+        rollout.serial += 1
+        rollout.retry = rollout.serial
+        return Change(list: rollout, record: record, isRecordFirst: false)
     }
 
     /// A rollout that a site has can be removed even if this node has lost it.

@@ -12,16 +12,22 @@ package struct ClientRollouts: Sendable {
 
     private static let limit = 2 * Rollout.countLimit
 
-    /// The only state that lasts across a restart. A removed rollout stays, so that a node that is behind cannot revive it.
+    /// This and `initial` last across a restart. A removed rollout stays, so that a node that is behind cannot revive it.
     package private(set) var decisions: [String: SiteRelease.Decision]
+    /// The rollouts that are older than this machine and still have their first content; nil before the first reply.
+    package private(set) var initial: Set<String>?
     /// The releases of the node that has sent the last reply.
     private var heard: [String: Heard] = [:]
 
-    package init(decisions: [String: SiteRelease.Decision] = [:]) { self.decisions = decisions }
+    package init(decisions: [String: SiteRelease.Decision] = [:], initial: Set<String>? = nil) {
+        self.decisions = decisions
+        self.initial = initial
+    }
 
     /// Takes the offers of a reply, which names all of its sender's releases.
     /// - Returns: the offers to download.
     package mutating func takeOffers(_ offers: [String: UInt64]) -> [String: UInt64] {
+        if initial == nil { initial = Set(offers.keys).subtracting(decisions.keys) }
         heard = heard.filter { offers[$0.key] != nil }
         return offers.filter { heard[$0.key]?.version != $0.value }
     }
@@ -30,9 +36,15 @@ package struct ClientRollouts: Sendable {
         heard[name] = Heard(release: release, version: version)
         guard let decision = release.decision else { return }
         if let known = decisions[name], !decision.follows(known) {
-            // The node may name the same revision's images differently by now.
-            if decision.active?.id == known.active?.id { decisions[name]?.active = decision.active }
+            // The node may name the same revision's images differently by now, or pass on a retry.
+            guard decision.active?.id == known.active?.id else { return }
+            decisions[name]?.active = decision.active
+            // A node that has not heard of a rollback at the site still names the window.
+            decisions[name]?.active?.window = known.active?.window
             return
+        }
+        if let known = decisions[name], known.active?.content != decision.active?.content {
+            initial?.remove(name)
         }
         decisions[name] = decision
         guard decisions.count > Self.limit else { return }
@@ -48,6 +60,14 @@ package struct ClientRollouts: Sendable {
         return heard[name]?.release.decision?.active?.id == active.id
     }
 
+    /// Returns nil if no revision is active. A program that could not pull would fail, and stop a canary, so it starts
+    /// only while the revision is pullable.
+    package func runTarget(of name: String) -> RunTarget? {
+        activeRevision(of: name).map {
+            RunTarget($0, isFirstInstall: initial?.contains(name) == true, isOffered: isPullable(name))
+        }
+    }
+
     /// Returns the entries of a report. They leave out the progress of the site's nodes, which report that themselves.
     /// - Parameter runners: the rollouts that have a runner.
     package func entries(runners: Set<String>) -> [String: NodeReport.Entry] {
@@ -58,7 +78,9 @@ package struct ClientRollouts: Sendable {
             guard active != nil || isDenied else { continue }
             var progress = isDenied ? Self.denial : RolloutProgress(.complete)
             progress.activeRevision = active?.number
-            entries[name] = NodeReport.Entry(serial: active?.id ?? 0, progress)
+            // The head office learns from the serial whether a failure is older than its retry.
+            let serial = max(active?.id ?? 0, active?.retry ?? 0)
+            entries[name] = NodeReport.Entry(serial: serial, progress)
         }
         return entries
     }

@@ -15,9 +15,12 @@ package struct InstalledRollout: Codable, Sendable, Equatable {
     private var formerImages: [Rollout.Image]?
     /// When an operator last began or ended a rollback on this node. Nil once a newer revision is active.
     private var lastRollback: SiteRelease.Order?
+    /// True if the node has installed the active content as a new machine, regardless of the window.
+    var isFirstInstall: Bool?
 
     init(activating revision: Rollout, isNewest: Bool, after last: InstalledRollout?) {
         active = revision
+        isFirstInstall = last?.active.content == revision.content ? last?.isFirstInstall : nil
         previous = last?.active.content == revision.content ? last?.previous : last?.active
         rejected = isNewest && last?.rejected != revision.content ? nil : last?.rejected
         var seen = Set(revision.content.images)

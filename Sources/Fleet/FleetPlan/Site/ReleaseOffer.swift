@@ -2,12 +2,23 @@ import FleetModel
 
 /// Decides which revision of a rollout one of the site's nodes offers to client nodes.
 package struct ReleaseOffer: Sendable {
-    package let release: SiteRelease
     /// The revision of `release.decision`.
     package let active: Rollout?
+    /// The order of `release.decision`; nil if there is no decision.
+    package let order: SiteRelease.Order?
+    package let obstacle: String?
     /// Whether the rollout targets the site. If not, only the client nodes that know it already get the release.
     package let isTargeted: Bool
     private let list: Rollout
+
+    package var retry: UInt64? { list.retry }
+
+    /// Its cost grows with the size of the content.
+    package var release: SiteRelease {
+        let revision = active.map { SiteRelease.Revision($0, order: order, retry: retry) }
+        return SiteRelease(
+            decision: order.map { SiteRelease.Decision($0, active: revision) }, obstacle: obstacle)
+    }
 
     /// The content that a client node must be allowed to pull in order to learn of the release.
     package var content: Rollout.Content { active?.content ?? list.namedContent }
@@ -25,20 +36,22 @@ package struct ReleaseOffer: Sendable {
             self.init(removed: list)
             return
         }
-        var release = SiteRelease(obstacle: Self.obstacle(in: progress, on: view.name))
-        var active: Rollout?
+        let isTargeted = list.targets(view.site)
+        var offered: InstalledRollout?
         // A local rollback saves the active revision before it switches the tags.
-        if let installed, installed.active.revision == settledRevision, installed.active.targets(view.site) {
-            release.decision = SiteRelease.Decision(
-                installed.order, active: SiteRelease.Revision(installed.active))
-            active = installed.active
+        if isTargeted, let installed, installed.active.revision == settledRevision,
+            installed.active.targets(view.site)
+        {
+            offered = installed
         }
-        self.init(release, active: active, of: list, isTargeted: list.targets(view.site))
+        self.init(
+            offered?.active, order: offered?.order, obstacle: Self.obstacle(in: progress, on: view.name),
+            of: list, isTargeted: isTargeted)
     }
 
     /// The offer of the node that has signed the rollout. It stores the content, but installs nothing.
-    /// - Parameter clientRevision: the `id` of the client node's active revision; nil on a new machine, which ignores the
-    ///   window of a released revision.
+    /// - Parameter clientRevision: the serial in the client node's report; nil on a new machine, which ignores the window
+    ///   of a released revision.
     package init(publishing list: Rollout, clientRevision: UInt64?, _ view: SiteView) {
         guard !list.removed else {
             self.init(removed: list)
@@ -46,34 +59,36 @@ package struct ReleaseOffer: Sendable {
         }
         func isOpen(_ revision: Rollout) -> Bool {
             let isNewMachine = clientRevision == nil && revision.promoted
-            return isNewMachine || clientRevision == revision.id || view.isOpen(revision.delivery.hours)
+            return isNewMachine || clientRevision ?? 0 >= revision.id || view.isOpen(revision.delivery.hours)
         }
         let due = [list, list.releasedRevision].compactMap(\.self).filter {
             $0.targets(view.site) && ($0.promoted || $0.isCanary(view.site))
         }
         let active = due.first(where: isOpen)
-        var release = SiteRelease()
-        release.decision = active.map {
-            SiteRelease.Decision(SiteRelease.Order(newest: $0.id), active: SiteRelease.Revision($0))
-        }
+        var obstacle: String?
         if !list.targets(view.site) {
-            release.obstacle = Self.untargeted
+            obstacle = Self.untargeted
         } else if due.first?.id != list.id {
-            release.obstacle = "for the canary sites"
+            obstacle = "for the canary sites"
         } else if active?.id != list.id {
-            release.obstacle = "for the window \(list.delivery.window ?? "")"
+            obstacle = "for the window \(list.delivery.window ?? "")"
         }
-        self.init(release, active: active, of: list, isTargeted: !due.isEmpty)
+        self.init(
+            active, order: active.map { SiteRelease.Order(newest: $0.id) }, obstacle: obstacle, of: list,
+            isTargeted: !due.isEmpty)
     }
 
     private init(removed list: Rollout) {
-        let decision = SiteRelease.Decision(SiteRelease.Order(newest: list.serial), active: nil)
-        self.init(SiteRelease(decision: decision), active: nil, of: list, isTargeted: false)
+        self.init(
+            nil, order: SiteRelease.Order(newest: list.serial), obstacle: nil, of: list, isTargeted: false)
     }
 
-    private init(_ release: SiteRelease, active: Rollout?, of list: Rollout, isTargeted: Bool) {
-        self.release = release
+    private init(
+        _ active: Rollout?, order: SiteRelease.Order?, obstacle: String?, of list: Rollout, isTargeted: Bool
+    ) {
         self.active = active
+        self.order = order
+        self.obstacle = obstacle
         self.list = list
         self.isTargeted = isTargeted
     }

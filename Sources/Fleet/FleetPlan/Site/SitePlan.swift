@@ -249,7 +249,9 @@ package struct SitePlan: Sendable {
     /// A held tag is never revalidated, so it keeps the digest that is set here.
     private mutating func activate() {
         queue += [.hold(kept + [revision.content], pending: nil), .switchTags(revision.content)]
+        let isFirstInstall = isNewMachine && revision.promoted
         installed = InstalledRollout(activating: revision, isNewest: revision == rollout, after: installed)
+        if isFirstInstall { installed?.isFirstInstall = true }
         queue += [.save(installed), .endFirstInstall, .hold(kept, pending: nil)]
         if purpose == .newest { queue.append(.check(.clients, revision.content)) }
         stage = .activation

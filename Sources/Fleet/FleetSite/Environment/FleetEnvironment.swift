@@ -137,7 +137,7 @@ package struct FleetEnvironment: Sendable {
         offeredSettings = configuration.offeredSettings.map(SettingsLayer.digest(of:))
         appliedSettings = SettingsLayer.digest(of: configuration.distributed.layers.profile)
         let record = configuration.siteProfile?.site
-        timeZone = record?.timeZone
+        timeZone = record?.timeZone ?? configuration.clientEnrollment?.profile.timeZone
         siteKeys = configuration.mode.isEnrolled ? Set(record?.nodes.map(\.key) ?? []) : nil
         usesSiteLogin = configuration.mode.parents.contains {
             if case .enrollment = $0 { true } else { false }

@@ -77,7 +77,7 @@ struct UplinkClient: Sendable {
         let sender = environment
         var reply = try await uplink.send(signed, sender)
         reporter.take(reply, from: uplink)
-        reply.offers = follower.rollouts.update { [offers = reply.offers] in $0.takeOffers(offers) }
+        reply.offers = await follower.takeOffers(reply.offers)
         return ReportExchange(
             signed.report, reply: reply, namesInUse: nil, settingsDigest: sender.appliedSettings, start: start
         )

@@ -58,7 +58,7 @@ struct NodeReadiness {
         switch lookup.match(published: list, active: offer?.active, site: environment.site) {
         case .active(let revision): return answer(.complete, revision, "complete")
         case .due(let revision), .deferred(let revision), .untargeted(let revision):
-            return answer(.waiting, revision, "waiting \(offer?.release.obstacle ?? "")")
+            return answer(.waiting, revision, "waiting \(offer?.obstacle ?? "")")
         case .superseded, .rolledBack, .unknown: return unknown(active: offer?.active?.revision)
         }
     }

@@ -10,6 +10,7 @@ final class ReleaseFollower: Sendable {
         /// The decisions of another site would keep the node from following its present one.
         var enrollment: String?
         var decisions: [String: SiteRelease.Decision]
+        var initial: [String]?
     }
 
     let rollouts: Watched<ClientRollouts>
@@ -25,15 +26,26 @@ final class ReleaseFollower: Sendable {
         self.logger = logger
         let path = "\(directory)/releases.json"
         file = StateFile(path, usesReserve: true)
-        var decisions: [String: SiteRelease.Decision] = [:]
+        var known = ClientRollouts()
         do {
             if let saved = try file.read(Saved.self), saved.enrollment == enrollment {
-                decisions = saved.decisions
+                known = ClientRollouts(decisions: saved.decisions, initial: Set(saved.initial ?? []))
             }
         } catch {
             logger.error("failed to read \(path); the site's nodes will name the active revisions: \(error)")
+            known = ClientRollouts(initial: [])
         }
-        rollouts = Watched(ClientRollouts(decisions: decisions))
+        rollouts = Watched(known)
+    }
+
+    /// Takes the offers of a reply, and returns those to download.
+    func takeOffers(_ offers: [String: UInt64]) async -> [String: UInt64] {
+        await lock.locked {
+            let isFirstReply = rollouts.value.initial == nil
+            let wanted = rollouts.update { $0.takeOffers(offers) }
+            if isFirstReply { await save() }
+            return wanted
+        }
     }
 
     /// Takes a release as one of the site's nodes has sent it.
@@ -48,10 +60,17 @@ final class ReleaseFollower: Sendable {
             if let active = after.activeRevision(of: name), active.id != before.activeRevision(of: name)?.id {
                 logger.notice("rollout \(name), revision \(active.number): active at the site")
             }
-            do { try await file.save(json: Saved(enrollment: enrollment, decisions: after.decisions)) } catch
-            {
-                logger.error("failed to save the active revision of \(name): \(error)")
-            }
+            await save()
+        }
+    }
+
+    /// Call it with the lock.
+    private func save() async {
+        let current = rollouts.value
+        let saved = Saved(
+            enrollment: enrollment, decisions: current.decisions, initial: current.initial?.sorted())
+        do { try await file.save(json: saved) } catch {
+            logger.error("failed to save the active revisions: \(error)")
         }
     }
 }

@@ -1,3 +1,4 @@
+import Bandwidth
 import FleetModel
 import FleetPlan
 import Glibc
@@ -7,24 +8,58 @@ import Support
 
 /// The runners that have registered with this node, each with its last run, by the rollout's name.
 package final class RunLedger: Sendable {
+    private struct TargetInputs: Equatable {
+        let installed: InstalledRollout
+        let list: Rollout?
+        let site: SiteIdentity
+    }
+
     let runs: Watched<[String: RunRecord]>
     private let directory: String
     private let file: MirroredFile<[String: RunRecord]>
     let records: SiteRecords
+    private let library: RolloutLibrary
+    private let clientNodes: Watched<ClientNodeTable>
+    private let environment: Watched<FleetEnvironment>
     /// Nil unless this is a client node, which follows the site's nodes instead of its own records.
     let follower: ReleaseFollower?
+    /// A runner asks every second, and a target takes a hash of all content.
+    private let targets = Watched<[String: (inputs: TargetInputs, target: RunTarget)]>([:])
     private let lock = AsyncMutex()
 
     /// Blocks.
-    init(directory: String, records: SiteRecords, follower: ReleaseFollower?) {
+    init(
+        directory: String, records: SiteRecords, library: RolloutLibrary,
+        clientNodes: Watched<ClientNodeTable>, follower: ReleaseFollower?,
+        _ environment: Watched<FleetEnvironment>
+    ) {
         self.directory = directory
         self.records = records
+        self.library = library
+        self.clientNodes = clientNodes
         self.follower = follower
+        self.environment = environment
         file = MirroredFile("\(directory)/runs.json", logger: records.logger)
         do { runs = Watched(try file.read() ?? [:]) } catch {
             records.logger.problems.record(
                 Problem(.runRecordsCorrupt, subject: "\(directory)/runs.json", ["reason": "\(error)"]))
             runs = Watched([:])
+        }
+        completeOldRecords()
+    }
+
+    /// A record of release 0.5.0 names only its revision, whose content must be looked up before another one replaces it.
+    private func completeOldRecords() {
+        var completed = runs.value
+        for name in completed.keys {
+            guard let installed = records.records.value[name] else { continue }
+            let revisions = [installed.active, installed.previous].compactMap(\.self)
+            completed[name]?.learnContent(from: revisions.map { SiteRelease.Revision($0) })
+        }
+        guard completed != runs.value else { return }
+        runs.update { [completed] in $0 = completed }
+        do { try file.write(completed) } catch {
+            records.logger.warning("failed to save \(directory)/runs.json: \(error)")
         }
     }
 
@@ -56,13 +91,42 @@ package final class RunLedger: Sendable {
         }
     }
 
-    func activeRevision(of name: String) -> SiteRelease.Revision? {
-        if let follower { return follower.rollouts.value.activeRevision(of: name) }
-        return records.records.value[name].map { SiteRelease.Revision($0.active) }
+    /// Returns nil if no revision of the rollout is active.
+    func target(of name: String) -> RunTarget? {
+        if let follower { return follower.rollouts.value.runTarget(of: name) }
+        guard let installed = records.records.value[name] else { return nil }
+        let inputs = TargetInputs(
+            installed: installed, list: library.lists.value[name]?.rollout, site: environment.value.site)
+        if let known = targets.value[name], known.inputs == inputs { return known.target }
+        let target = RunTarget(installed: installed, list: inputs.list, site: inputs.site)
+        targets.update { $0[name] = (inputs, target) }
+        return target
+    }
+
+    /// The site's local time. Nil if it is unknown, or if the target has no window.
+    func time(for target: RunTarget?) -> WeekTime? {
+        guard target?.revision.window != nil else { return nil }
+        let current = environment.value
+        return current.clock.weekTime(in: current.timeZone)
     }
 
     /// The status for the active revision; nil without a runner.
-    func status(of name: String) -> RunStatus? { runs.value[name]?.status(of: activeRevision(of: name)?.id) }
+    func status(of name: String) -> RunStatus? {
+        guard let record = runs.value[name] else { return nil }
+        let target = target(of: name)
+        return record.status(of: target, at: time(for: target))
+    }
+
+    /// Whether the last run on this node, or on one of its client nodes, was of this revision and has failed.
+    func hasFailed(_ revision: Rollout) -> Bool {
+        if runs.value[revision.name]?.hasFailed(SiteRelease.Revision(revision)) == true { return true }
+        return clientNodes.value.rows.values.contains { row in
+            guard let entry = row.report.rollouts[revision.name], entry.serial >= revision.id else {
+                return false
+            }
+            return entry.progress.activeRevision == revision.revision && entry.progress.run?.state == .failed
+        }
+    }
 
     /// Adds the runners' status to the entries of a report.
     func adding(to entries: [String: NodeReport.Entry], lists: [String: SignedRollout]) -> [String: NodeReport
