@@ -13,8 +13,10 @@ package struct InstalledRollout: Codable, Sendable, Equatable {
     /// The images that were active before, the latest first, so that a pod of an old revision can still start.
     /// Nil if there are none.
     private var formerImages: [Rollout.Image]?
-    /// When an operator last began or ended a rollback on this node. Nil once a newer revision is active.
-    private var lastRollback: SiteRelease.Order?
+    /// When an operator last began or ended a rollback at the site. Nil once a newer revision is active.
+    var lastRollback: SiteRelease.Order?
+    /// Nil until the node has learned of a rollback at the site.
+    var rollbacks: RollbackLog?
     /// True if the node has installed the active content as a new machine, regardless of the window.
     var isFirstInstall: Bool?
 
@@ -27,17 +29,20 @@ package struct InstalledRollout: Codable, Sendable, Equatable {
         let former = (last?.imagesByRecency ?? []).filter { seen.insert($0).inserted }
         formerImages = former.isEmpty ? nil : Array(former.prefix(Rollout.imageLimit))
         lastRollback = last?.lastRollback.flatMap { $0.newest >= revision.id ? $0 : nil }
+        rollbacks = last?.rollbacks
     }
+
+    /// Follows another node's rollback. The node may not have the content of `target` yet.
+    init(returningTo target: Rollout, rejecting content: Rollout.Content, after last: InstalledRollout?) {
+        self.init(activating: target, isNewest: false, after: last)
+        rejected = content
+    }
+
+    /// The revisions that the node holds.
+    package var revisions: [Rollout] { [active, previous].compactMap(\.self) }
 
     /// The place of the active revision among the decisions of the site's nodes.
     var order: SiteRelease.Order { lastRollback ?? SiteRelease.Order(newest: active.id) }
-
-    /// Notes that `rollBack` has changed the record, so that client nodes follow it.
-    /// - Parameter time: in seconds since 1970.
-    package mutating func noteRollback(from newest: Rollout, at time: Int64) {
-        let later = max(time, (lastRollback?.time ?? 0) + 1)
-        lastRollback = SiteRelease.Order(newest: max(newest.id, order.newest), time: later)
-    }
 
     /// The distributed settings that are in effect.
     package var settings: String? { earlySettings ?? active.content.settings }

@@ -1,0 +1,86 @@
+import Support
+
+/// What a node tells the other nodes of its site about its rollouts (Sources/Gossip/wire-formats.md, "Nodes of a site").
+package struct NeighborState: Codable, Sendable, Equatable {
+    /// The revision that a node has chosen, and the site's rollbacks that it knows.
+    package struct Standing: Codable, Sendable, Equatable {
+        /// The `id` of the active revision.
+        package var active: UInt64
+        /// Its number.
+        package var revision: Int
+        package var order: SiteRelease.Order
+        /// Whether the tags point to the active revision.
+        package var isServed = false
+        /// The rollback that has chosen the active revision. Its `newest` is the revision that it rejects.
+        package var rollback: SiteRelease.Order?
+        /// The rollbacks that were undone, or replaced by another one or by a revision with other content.
+        package var ended: [SiteRelease.Order] = []
+
+        package init(active: Rollout, order: SiteRelease.Order) {
+            self.active = active.id
+            revision = active.revision
+            self.order = order
+        }
+
+        fileprivate var isValid: Bool {
+            let orders = ended + [order, rollback].compactMap(\.self)
+            return ended.count <= NeighborState.endedLimit
+                && orders.allSatisfy { (0...1 << 53).contains($0.time) }
+        }
+    }
+
+    package struct Entry: Codable, Sendable, Equatable {
+        /// That of the node's signed list.
+        package var serial: UInt64
+        /// Whether the node is to install that list.
+        package var isTargeted: Bool
+        /// Nil unless the node is targeted and has an active revision.
+        package var standing: Standing?
+        /// By the number of a revision: whether its program has succeeded. Nil without results.
+        package var runs: [Int: Bool]?
+
+        package init(serial: UInt64, isTargeted: Bool) {
+            self.serial = serial
+            self.isTargeted = isTargeted
+        }
+    }
+
+    /// The parts of an enrolled site's profile that decide how its nodes install a list.
+    package struct Profile: Codable, Sendable, Equatable {
+        package var labels: [String]
+        package var timeZone: String?
+        package var nodes: [SiteRecord.Node]
+        /// The digest of the site's settings, in hexadecimal. Nil if they are unknown.
+        package var settings: String?
+
+        package init(_ site: SiteRecord, settings: UInt64?) {
+            labels = site.labels
+            timeZone = site.timeZone
+            nodes = site.nodes
+            self.settings = settings.map { String($0, radix: 16) }
+        }
+    }
+
+    package static let byteLimit = 512 << 10
+    /// Removed rollouts count too.
+    package static let rolloutLimit = 4 * Rollout.countLimit
+    package static let endedLimit = 16
+
+    /// True if an uplink accepts the node's own reports, false if none is reachable, and otherwise nil.
+    package var isConnected: Bool?
+    /// Nil unless the node is enrolled.
+    package var profile: Profile?
+    package var rollouts: [String: Entry] = [:]
+
+    package init() {}
+
+    package init(parsing bytes: [UInt8]) throws {
+        self = try JSONLimits().decode(Self.self, from: bytes)
+        guard rollouts.count <= Self.rolloutLimit else { throw WireError.malformed("too many rollouts") }
+        for (name, entry) in rollouts {
+            guard (1...63).contains(name.utf8.count), name.utf8.allSatisfy(SiteIdentity.isNameByte),
+                entry.standing?.isValid != false
+            else { throw WireError.malformed("a rollout has an invalid name or order") }
+        }
+    }
+}

@@ -1,0 +1,80 @@
+import FleetModel
+import Support
+
+/// The rollbacks of one rollout at the site, as far as a node knows them. Each is named by the revision that it rejects
+/// and by its time.
+struct RollbackLog: Codable, Sendable, Equatable {
+    /// The last one that this node has made or followed.
+    var current: SiteRelease.Order?
+    /// In ascending order.
+    private(set) var ended: [SiteRelease.Order] = []
+
+    mutating func end(_ rollbacks: [SiteRelease.Order]) {
+        ended = Set(ended + rollbacks).sorted().suffix(NeighborState.endedLimit)
+    }
+}
+
+/// The record's part in the rollbacks that the nodes of a site share.
+extension InstalledRollout {
+    /// The rollback that keeps the active revision. Nil for one that was made with release 0.5.0, which stays on its node.
+    package var siteRollback: SiteRelease.Order? {
+        guard let rollbacks, let current = rollbacks.current, rejected != nil else { return nil }
+        return active.id <= current.newest && !rollbacks.ended.contains(current) ? current : nil
+    }
+
+    /// What the site's other nodes learn of this record.
+    package func standing(isServed: Bool) -> NeighborState.Standing {
+        var log = rollbacks ?? RollbackLog()
+        if siteRollback == nil, let current = log.current { log.end([current]) }
+        var standing = NeighborState.Standing(active: active, order: order)
+        standing.isServed = isServed
+        standing.rollback = siteRollback
+        standing.ended = log.ended
+        return standing
+    }
+
+    /// Performs an operator's `rollout rollback` for the whole site. Repeating it changes nothing.
+    /// - Parameters:
+    ///   - time: in seconds since 1970.
+    ///   - neighbors: the entries of the site's other nodes, whose rollbacks this decision replaces.
+    package mutating func rollBackSite(
+        from newest: Rollout, to revision: Int?, at time: Int64, neighbors: [NeighborState.Entry]
+    ) throws(CommandFailure) {
+        let before = self
+        try rollBack(from: newest, to: revision)
+        let others = neighbors.standings(upTo: newest)
+        let ended = (others + [standing(isServed: true)]).flatMap(\.ended)
+        let isShared =
+            rejected == newest.content
+            ? siteRollback.map { !ended.contains($0) } ?? false
+            : others.compactMap(\.rollback).allSatisfy(ended.contains)
+        guard self != before || !isShared else { return }
+        noteRollback(from: newest, at: time, replacing: others)
+    }
+
+    /// Notes that `rollBack` has changed the record, so that the site's other nodes and its client nodes follow it.
+    /// - Parameter time: in seconds since 1970. The decision follows all known ones even if the clock is behind.
+    package mutating func noteRollback(
+        from newest: Rollout, at time: Int64, replacing others: [NeighborState.Standing] = []
+    ) {
+        let standings = others + [standing(isServed: true)]
+        let known = standings.flatMap { $0.ended + [$0.rollback].compactMap(\.self) }
+        let latest = (known + standings.map(\.order)).map(\.time).max() ?? 0
+        let later = max(time, latest + 1)
+        lastRollback = SiteRelease.Order(newest: max(newest.id, order.newest), time: later)
+        var log = RollbackLog()
+        log.end(known)
+        if rejected == newest.content { log.current = SiteRelease.Order(newest: newest.id, time: later) }
+        rollbacks = log
+    }
+}
+
+extension [NeighborState.Entry] {
+    /// Leaves out the nodes that have a newer list, whose decisions make sense only with that list.
+    func standings(upTo list: Rollout) -> [NeighborState.Standing] {
+        filter { $0.serial <= list.serial }.compactMap(\.standing).filter { standing in
+            let orders = standing.ended + [standing.order, standing.rollback].compactMap(\.self)
+            return orders.allSatisfy { $0.newest <= list.serial }
+        }
+    }
+}
