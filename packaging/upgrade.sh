@@ -10,6 +10,7 @@
 set -u
 umask 022
 export LC_ALL=C PATH=/usr/sbin:/usr/bin:/sbin:/bin UPGRADE_BY_ROLLOUT=1
+unset DPKG_FRONTEND_LOCKED
 
 keys=/etc/edgenode/upgrade.pub
 state=/var/lib/edgenode-upgrade
@@ -17,8 +18,8 @@ trial=$state/trial
 next=$state/next
 # The highest minimum version of all packages that have stayed installed.
 minimum_file=$state/minimum-version
-# When this node was first ready to install an image.
-ready=/run/edgenode-upgrade.ready
+# The image that this node is ready to install, the seconds for which it has been, and the time of the last attempt.
+waiting=/run/edgenode-upgrade.waiting
 report_timeout=${REPORT_TIMEOUT:-300}
 # The exit status of a node that cannot open its store.
 unusable_store=79
@@ -33,8 +34,31 @@ installed() { dpkg-query --show --showformat "\${$1}" edgenode 2>/dev/null; }
 field() { dpkg-deb --field "$1" "$2"; }
 property() { systemctl show --property "$1" --value edgenode.service; }
 is_serving() { systemctl --quiet is-active edgenode.service; }
-# dpkg has no exit status for a held lock. The words after these differ between its versions.
-is_locked() { case $1 in *' locked by '*) true ;; *) false ;; esac }
+
+# Locks the open file on standard input until it is closed, and fails if another program has locked it. dpkg and apt use
+# the locks of fcntl, which flock(1) does not see; 37 is F_OFD_SETLK. After any other error, dpkg does its own locking.
+try_lock() {
+    # shellcheck disable=SC2016 # Perl expands the variables.
+    perl -MErrno -e 'fcntl(STDIN, 37, my $lock = pack "s x64", 1) or exit($!{EAGAIN} || $!{EACCES} ? 75 : 1)'
+    [ $? != 75 ]
+}
+
+# Takes dpkg's frontend lock as apt does, so that no other program starts dpkg before this script has. Fails if dpkg is busy.
+lock_dpkg() {
+    [ -w /var/lib/dpkg ] || return 0
+    (umask 027 && : >>/var/lib/dpkg/lock-frontend && : >>/var/lib/dpkg/lock) || return 0
+    exec 9>>/var/lib/dpkg/lock-frontend
+    if ! try_lock <&9 || ! try_lock 0>>/var/lib/dpkg/lock; then
+        unlock_dpkg
+        return 1
+    fi
+    export DPKG_FRONTEND_LOCKED=1
+}
+
+unlock_dpkg() {
+    exec 9>&-
+    unset DPKG_FRONTEND_LOCKED
+}
 
 # package SECONDS ARGUMENT...
 package() {
@@ -81,18 +105,28 @@ need_space() {
         fail "the upgrade needs $((needed / 1024)) MiB of free space in $1"
 }
 
+# Sets $waited. A long pause between two attempts is a closed window, in which the site's other nodes have not proceeded either.
+count_waiting_time() {
+    waited=0
+    if [ "$(sed -n 1p "$waiting" 2>/dev/null)" = "$image" ]; then
+        waited=$(sed -n 2p "$waiting")
+        pause=$(($(now) - $(sed -n 3p "$waiting")))
+        [ "$pause" -gt 300 ] || waited=$((waited + pause))
+    fi
+    printf '%s\n' "$image" "$waited" "$(now)" >"$waiting"
+}
+
 wait_for_turn() {
     if ! position=$(report); then
-        rm -f "$ready"
+        rm -f "$waiting"
         postpone "the head office is unreachable"
     fi
-    [ "$(sed -n 1p "$ready" 2>/dev/null)" = "$image" ] || printf '%s\n' "$image" "$(now)" >"$ready"
-    [ "$(now)" -ge $(($(sed -n 2p "$ready") + position % 4 * 2 * report_timeout)) ] ||
-        postpone "another node of the site goes first"
-    # This takes the lock and changes nothing.
-    output=$(dpkg --set-selections 2>&1 </dev/null) && return
-    ! is_locked "$output" || postpone "another program holds the lock of dpkg"
-    postpone "dpkg cannot run: $(echo "$output" | head -n 1 | cut -c 1-200)"
+    count_waiting_time
+    [ "$waited" -ge $((position % 4 * 2 * report_timeout)) ] || postpone "another node of the site goes first"
+    lock_dpkg || postpone "another program holds the lock of dpkg"
+    # This opens the database for writing, and changes nothing.
+    output=$(dpkg --set-selections 2>&1 </dev/null) ||
+        postpone "dpkg cannot run: $(echo "$output" | head -n 1 | cut -c 1-200)"
 }
 
 # raise_minimum VERSION: saves a package's minimum version, unless a higher one is saved. Sets $minimum to the result.
@@ -114,6 +148,8 @@ remember() { raise_minimum "$(installed Edgenode-Minimum-Version)"; }
 # Rebuilds the installed package from its files, since the original may be gone.
 save_installed() (
     set -e
+    # Elsewhere, the cp of coreutils 9.1 fails with --parents and absolute paths.
+    cd /
     tree=$next/tree
     mkdir -p "$tree/DEBIAN"
     dpkg-query --listfiles edgenode | while read -r path; do
@@ -154,17 +190,22 @@ prepare() {
         mv -T "$next" "$trial" && sync "$state"; } || fail "cannot write to $state"
 }
 
-# Installs a package, and otherwise sets $cause.
+# Installs a package as soon as dpkg is free, and otherwise sets $cause.
 run_dpkg() {
-    until output=$(timeout --kill-after 5 30m dpkg --force-confdef --force-confold --install "$1" 2>&1 </dev/null); do
+    # A program that ignores the frontend lock can still take the other one, after which dpkg exits with 2.
+    for _ in 1 2 3; do
+        until [ -n "${DPKG_FRONTEND_LOCKED:-}" ] || lock_dpkg; do sleep 2; done
+        output=$(timeout --kill-after 5 30m dpkg --force-confdef --force-confold --install "$1" 2>&1 </dev/null 9>&-)
+        status=$?
+        unlock_dpkg
+        [ $status != 0 ] || return 0
         echo "$output"
-        if ! is_locked "$output"; then
-            cause=$(echo "$output" | grep -m 1 ' depends on ' || echo "$output" | grep -m 1 -A 1 '^dpkg: .*error')
-            cause=$(last_line "${cause:-dpkg timed out}" | sed 's/^ *//; s/; however:$//')
-            return 1
-        fi
-        sleep 5
+        [ $status = 2 ] || break
     done
+    cause=$(echo "$output" | grep -m 1 ' depends on ' || echo "$output" | grep -m 1 -A 1 '^dpkg: .*error')
+    [ "$status" != 124 ] || cause="dpkg timed out"
+    cause=$(last_line "${cause:-dpkg exited with status $status}" | sed 's/^ *//; s/; however:$//')
+    return 1
 }
 
 # Restarts the node, and otherwise sets $cause. A migration of the store may take long.
