@@ -349,8 +349,7 @@ public enum RegistryDirectoryError: Error, Equatable, CustomStringConvertible {
         switch self {
         case .name(let error): "\(error)"
         case .unknown(let host):
-            // Child nodes match the first clause (`UpstreamErrorResponse.isTemporaryNotFound`), so it must not change.
-            "\(host) is not among the registries of this node; add a [[registry.upstream]] with that name"
+            "\(host)\(UpstreamErrorResponse.unknownRegistryNotice); add a [[registry.upstream]] with that name"
         case .elsewhere(let host):
             "\(host) is hosted by another node, and this node does not fetch from it: pull from that node, add the same "
                 + "[[registry.hosted]] with replicas to this node, or set that node as upstream.parent (and, with "

@@ -68,7 +68,7 @@ struct ImportCommand: AsyncParsableCommand {
                 let denied = ErrorMessage.system(EACCES)
                 guard summary.refused.contains(where: { $0.contains(denied) }) else { return summary }
             } catch let failure as CommandFailure
-                where failure.message.contains("opens the path as its own user")
+                where failure.message.contains(OpenFile.serviceNotice)
             {
                 // Root may be able to read it.
             }

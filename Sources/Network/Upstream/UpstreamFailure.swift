@@ -49,6 +49,10 @@ public struct UpstreamErrorResponse: Sendable, Equatable {
 
     /// The words by which a node refuses content outside a site's scope (Sources/Gossip/wire-formats.md).
     package static let scopeNotice = " is outside the scope of site "
+    /// The words by which a node refuses a registry that it does not know. Nodes of all releases recognize them.
+    package static let unknownRegistryNotice = " is not among the registries of this node"
+    /// The words by which a node says that it cannot reach the upstream of a module.
+    package static let outageNotice = "upstream unavailable"
 
     /// Whether a node of a client node's site has denied the request by a rule, so that no other source may be used.
     package var isDenialBySite: Bool {

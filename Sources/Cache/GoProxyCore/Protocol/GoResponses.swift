@@ -81,7 +81,7 @@ package enum GoResponses {
             problem(504, "gateway timeout: \(failure)", proxyError: "connection_timeout")
         case .upstream(.unreachable), .upstream(.backingOff), .upstream(.unable), .unvouched:
             problem(
-                503, "upstream unavailable: \(failure)", ["Retry-After": "5"],
+                503, "\(UpstreamErrorResponse.outageNotice): \(failure)", ["Retry-After": "5"],
                 proxyError: "destination_unavailable")
         case .upstream: problem(502, "bad gateway: \(failure)", proxyError: "http_protocol_error")
         case .holdersBusy: problem(503, "unavailable: \(failure)", ["Retry-After": "5"])

@@ -96,7 +96,7 @@ extension RegistryConnection {
             return false
         } catch {
             guard case .unable(_, let reason) = error else { return error.isDenial ? false : nil }
-            return reason.contains(" is not among the registries of this node") ? true : nil
+            return reason.contains(UpstreamErrorResponse.unknownRegistryNotice) ? true : nil
         }
     }
 }

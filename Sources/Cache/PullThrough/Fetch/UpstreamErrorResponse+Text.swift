@@ -8,7 +8,7 @@ extension UpstreamErrorResponse {
         guard isNotFound else { return false }
         let said = String(decoding: body, as: UTF8.self)
         return retryAfter != nil
-            || [" is not held here, and ", " is not served: ", " is not among the registries of this node"]
+            || [" is not held here, and ", " is not served: ", Self.unknownRegistryNotice]
                 .contains { said.contains($0) }
     }
 

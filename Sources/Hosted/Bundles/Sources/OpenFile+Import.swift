@@ -36,6 +36,9 @@ extension OpenFile {
         }
     }
 
+    /// Part of the reason for a path that the node's user cannot open. The import command recognizes it in a reply.
+    package static let serviceNotice = "opens the path as its own user"
+
     package static func reason(_ code: Int32, _ shown: String) -> String {
         let text = String(cString: strerror(code))
         switch code {
@@ -43,7 +46,7 @@ extension OpenFile {
         case EACCES, EPERM, ENOENT:
             // A service sees neither /home nor /tmp, whatever their permissions.
             return
-                "\(shown): \(text); a node that runs as a service opens the path as its own user and cannot see "
+                "\(shown): \(text); a node that runs as a service \(serviceNotice) and cannot see "
                 + "/home or /tmp: move it to a location that user can read, such as /srv or the data directory"
         default: return "\(shown): \(text)"
         }

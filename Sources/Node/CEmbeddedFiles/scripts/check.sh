@@ -53,10 +53,10 @@ check_pull() {
     [ "$code" != 124 ] || cause='no result within 30 s'
     if was_served; then
         [ "$code" != 0 ] || { has_checked=yes && printf '%s\n' "checked: $1 pulls $3 from the node" && return; }
-        ! grep -q 'Source image rejected' "$scratch/output" ||
+        ! is_stopped_by_policy "$2" ||
             { has_checked=yes && printf '%s\n' "checked: $1 reaches the node for $3, and its policy rejects the unsigned test image" && return; }
         fail_check "$1 reaches the node, but cannot complete a pull ($cause). Fix that error on this machine and run this again"
-    elif [ "$code" = 69 ] || grep -q 'policy[.]json' "$scratch/output"; then
+    elif [ "$code" = 69 ] || is_stopped_by_policy "$2"; then
         unchecked "$1, because $cause"
     elif [ "$code" = 124 ] && [ "$silent" ]; then
         unchecked "$1, because it waits for a node that does not answer ($silent)"
@@ -64,6 +64,12 @@ check_pull() {
         [ "$code" != 0 ] || cause='it went to the registry itself'
         fail_check "$1 does not pull $3 from the node ($cause). $4, and run this again"
     fi
+}
+# is_stopped_by_policy FUNCTION: whether the pull that has failed succeeds under a signature policy that accepts every image.
+is_stopped_by_policy() {
+    [ "$1" = pull_with_containers_tool ] && [ "$code" != 0 ] && [ "$code" != 124 ] || return 1
+    echo '{"default": [{"type": "insecureAcceptAnything"}]}' >"$scratch/policy.json"
+    "$1" "$scratch/policy.json" >/dev/null 2>&1 </dev/null
 }
 # then_remove COMMAND...: cleans up, and keeps the status of the previous command.
 then_remove() {
@@ -93,9 +99,9 @@ call_cri() {
 }
 octal() { printf '\\%03o' "$@"; }
 pull_with_cri() {
-    # The plugin needs a moment after a restart.
+    # For a moment after a restart, the plugin answers with gRPC's status UNKNOWN or UNAVAILABLE.
     for _ in 1 2 3 4 5 6 7 8 9 10; do
-        case $(call_cri ImageStatus 2 2>&1) in *'not initialized'*) sleep 1 ;; *) break ;; esac
+        case $(call_cri ImageStatus 2 2>&1) in *'grpc-status: 2'* | *'grpc-status: 14'*) sleep 1 ;; *) break ;; esac
     done
     reply=$(call_cri PullImage 30)
     [ $? != 28 ] || return 124
@@ -106,15 +112,16 @@ pull_with_cri() {
     *) echo 'this curl cannot call it' && return 69 ;;
     esac
 }
-# The storage is temporary.
+# pull_with_containers_tool [POLICY]: the storage is temporary. The file POLICY replaces the signature policy.
 pull_with_containers_tool() {
+    policy=${1-}
     if [ "$tool" = skopeo ]; then
-        timeout 30 skopeo copy "docker://$image" "dir:$scratch/image"
+        timeout 30 skopeo ${policy:+--policy "$policy"} copy "docker://$image" "dir:$scratch/image"
     else
         set -- timeout 30 "$tool" --root "$scratch/root" --runroot "$scratch/run" --storage-driver vfs
         # A tool that does not start is like a daemon that is not running: no setting of the script is the cause.
         "$@" images >/dev/null || return 69
-        "$@" pull "$image"
+        "$@" pull ${policy:+--signature-policy "$policy"} "$image"
     fi
 }
 pull_with_go() {

@@ -133,7 +133,7 @@ struct FileChanges {
 
     private func commit(_ change: Change, staged: StagedFile?) throws(SettingsError) {
         guard try machine.access.read(change.path, as: change.account) == change.current else {
-            throw SettingsError(change.path, "was changed by another program at the same time")
+            throw SettingsError.conflict(at: change.path)
         }
         if let staged { return try staged.commit() }
         let path = change.path

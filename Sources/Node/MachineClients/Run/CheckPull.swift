@@ -100,11 +100,10 @@ struct CheckPull {
     private func pullWithCRI() throws {
         try requireContainerd()
         try require("curl")
-        // The plugin needs a moment after a restart.
+        // For a moment after a restart, the plugin answers with gRPC's status UNKNOWN or UNAVAILABLE.
         for _ in 1...20 {
-            guard (try? callCRI("ImageStatus"))?["grpc-message"]?.contains("not initialized") == true else {
-                break
-            }
+            let status = (try? callCRI("ImageStatus"))?["grpc-status"]
+            guard status == "2" || status == "14" else { break }
             usleep(500_000)
         }
         guard let reply = try? callCRI("PullImage") else {

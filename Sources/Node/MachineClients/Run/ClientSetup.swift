@@ -96,8 +96,7 @@ package struct ClientSetup: Sendable {
             report = try run.perform()
             report.files = earlier.files + report.files
             report.commands = earlier.commands + report.commands
-            let hasConflict = report.problems.contains { $0.text.contains("at the same time") }
-            applied = hasConflict ? nil : facts
+            applied = report.hasConflict ? nil : facts
         }
         return report
     }

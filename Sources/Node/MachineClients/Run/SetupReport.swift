@@ -25,6 +25,8 @@ package struct SetupReport: Encodable, Sendable {
     package var unchecked: [String] = []
     package var notes: [String] = []
     package var problems: [Problem] = []
+    /// Whether another program has changed one of the system's files during the run.
+    var hasConflict = false
 
     /// Whether the machine was changed, or would be.
     package var changed: Bool { !files.isEmpty || !commands.isEmpty }
@@ -101,6 +103,7 @@ package struct SetupReport: Encodable, Sendable {
                     Problem(
                         .localRestoreFailed, subject: failure.error.path, ["reason": failure.error.reason]))
             } else {
+                if failure.error.isConflict { hasConflict = true }
                 let problem = Problem(
                     .localClientUnconfigured, subject: failure.client.rawValue, ["reason": "\(failure.error)"]
                 )

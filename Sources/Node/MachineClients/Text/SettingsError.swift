@@ -7,10 +7,18 @@ package struct SettingsError: Error, Equatable, CustomStringConvertible {
     package let path: String
     /// Continues a sentence that begins with the path.
     package let reason: String
+    /// Whether the file has changed since it was read, so that another attempt may succeed.
+    private(set) var isConflict = false
 
     package init(_ path: String, _ reason: String) {
         self.path = path
         self.reason = reason
+    }
+
+    static func conflict(at path: String) -> SettingsError {
+        var error = SettingsError(path, "was changed by another program at the same time")
+        error.isConflict = true
+        return error
     }
 
     package var description: String { "\(path) \(reason)" }

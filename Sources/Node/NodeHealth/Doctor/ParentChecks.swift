@@ -73,7 +73,7 @@ struct ParentChecks {
                 findings.append(
                     .warning(
                         "parent", "cannot fetch \(trial.what) from \(parent.base): \(rejectionReason)",
-                        rejectionReason.contains("upstream unavailable")
+                        rejectionReason.contains(UpstreamErrorResponse.outageNotice)
                             ? "the parent cannot reach its own upstream, which does not affect its hosted content; "
                                 + remedy : remedy
                     ))
