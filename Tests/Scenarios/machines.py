@@ -1,8 +1,10 @@
 """Debian machines with a real systemd, in namespaces that have no route to any other host."""
 
+import fcntl
 import os
 import re
 import signal
+import struct
 import subprocess
 import tempfile
 import uuid
@@ -14,21 +16,26 @@ BOOT = """
 set -e
 echo $$ >"$group/cgroup.procs"
 exec unshare --cgroup --mount --pid --fork --kill-child --net --uts --ipc sh -ec '
-mount -t tmpfs none "$folder" && cd "$folder" && mkdir upper work root
+if [ "$disk" ]; then mount -o loop "$disk" "$folder"; else mount -t tmpfs none "$folder"; fi
+cd "$folder" && mkdir -p upper work root
 mount -t overlay overlay -o "lowerdir=$image,upperdir=upper,workdir=work" root && cd root
 mount -t proc proc proc && mount --bind -o ro proc/sys proc/sys && mount -t sysfs -o ro sysfs sys
 mount -t cgroup2 none sys/fs/cgroup && mount -t tmpfs -o mode=755 none dev
 for path in null zero full random urandom tty; do touch dev/$path && mount --bind /dev/$path dev/$path; done
 mkdir dev/pts && mount -t devpts -o newinstance,ptmxmode=666 none dev/pts && ln -s pts/ptmx dev/ptmx
 for path in $shared; do mkdir -p ".$path" && mount --bind -o ro "$path" ".$path"; done
-echo "$name" >etc/hostname && printf "%b" "$hosts" >etc/hosts && : >etc/machine-id && : >etc/resolv.conf
-mkdir -p etc/docker && echo "$docker" >etc/docker/daemon.json
-rm -f etc/systemd/system/*.wants/docker.service etc/systemd/system/*.wants/containerd.service etc/systemd/system/*.wants/podman*
-[ -z "$files" ] || cp -r "$files/." .
-mkdir old && pivot_root . old && umount -l /old
+if [ ! -e old ]; then
+    echo "$name" >etc/hostname && printf "%b" "$hosts" >etc/hosts && : >etc/machine-id && : >etc/resolv.conf
+    mkdir -p etc/docker && echo "$docker" >etc/docker/daemon.json
+    rm -f etc/systemd/system/*.wants/docker.service etc/systemd/system/*.wants/containerd.service etc/systemd/system/*.wants/podman*
+    [ -z "$files" ] || cp -r "$files/." .
+fi
+[ -z "$disk" ] || mount --mkdir --bind "$folder/work" disk
+mkdir -p old && pivot_root . old && umount -l /old
 exec env -i container=other setpriv --bounding-set=-sys_module,-sys_time,-sys_rawio,-sys_boot,-syslog /lib/systemd/systemd'
 """
 NAMES = "edge", "client", "second"
+EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, struct.pack("I", 2)
 
 
 def recipe(page, heading, index=0):
@@ -56,16 +63,23 @@ def build_package(case, source=ROOT, program=PROGRAM):
 class Machine:
     """NAMES resolve below corp.example. A machine with another name gets its address from a `Network`."""
 
-    def __init__(self, case, name, shared=(), image="systemd-root", files=""):
-        """The directories in `shared` are mounted read-only. The directory `files` is copied to the root before the boot."""
+    def __init__(self, case, name, shared=(), image="systemd-root", files="", has_disk=False):
+        """The directories in `shared` are mounted read-only. The directory `files` is copied to the root before the boot.
+
+        Only a machine with a disk can boot again.
+        """
         self.address = f"10.48.0.{NAMES.index(name) + 1}" if name in NAMES else None
         unified = next(line.split()[1] for line in Path("/proc/mounts").read_text().splitlines() if line.split()[2] == "cgroup2")
         own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2].strip()
         self.group = Path(unified + own) / f"edgenode-test-{uuid.uuid4().hex}"
-        self.group.mkdir()
+        self.disk = ""
+        if has_disk:
+            self.disk = case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")) + "/disk"
+            subprocess.run(["/usr/sbin/mkfs.ext4", "-q", "-Elazy_journal_init", self.disk, "8G"], check=True, stdout=subprocess.DEVNULL)
         libraries = subprocess.run(["ldd", PROGRAM], capture_output=True, text=True, check=True).stdout
-        variables = {
+        self.variables = {
             "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
+            "disk": self.disk,
             "group": str(self.group),
             "folder": case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")),
             "image": str(ROOT / ".cache" / image),
@@ -76,8 +90,12 @@ class Machine:
             "hosts": f"127.0.0.1 localhost {'' if name in NAMES else name}\\n" + "".join(f"10.48.0.{n} {h}.corp.example {h}\\n" for n, h in enumerate(NAMES, 1)),
             "docker": '{"storage-driver": "vfs", "iptables": false, "ip-forward": false, "bridge": "none"}',
         }
-        self.process = subprocess.Popen(["sh", "-c", BOOT], env=variables, stdin=subprocess.DEVNULL)
         case.addCleanup(self.stop)
+        self.boot()
+
+    def boot(self):
+        self.group.mkdir()
+        self.process = subprocess.Popen(["sh", "-c", BOOT], env=self.variables, stdin=subprocess.DEVNULL)
         self.pid = wait_until(self.init, "systemd runs")
         wait_until(lambda: self.run("systemctl is-system-running --wait", check=False).split()[:1] in (["running"], ["degraded"]), "the machine boots")
 
@@ -94,6 +112,14 @@ class Machine:
         wait_until(lambda: "populated 0" in (self.group / "cgroup.events").read_text(), "the machine stops")
         for folder, _, _ in os.walk(self.group, topdown=False):
             os.rmdir(folder)
+
+    def cut_power(self):
+        """Stops the machine at once, and discards the writes that have not reached its disk."""
+        descriptor = os.open(f"/proc/{self.pid}/root/disk", os.O_RDONLY)
+        fcntl.ioctl(descriptor, EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH)
+        os.close(descriptor)
+        self.stop()
+        wait_until(lambda: not subprocess.check_output(["/usr/sbin/losetup", "--associated", self.disk]), "the disk is released")
 
     def connect(self, other):
         subprocess.run(["nsenter", "-t", self.pid, "-n", "ip", "link", "add", "eth0", "type", "veth", "peer", "eth0", "netns", other.pid], check=True)

@@ -118,6 +118,8 @@ class Runner(RolloutScenario):
 @needs_root
 @needs_tools("systemd-root/.stamp")
 class Fleet(unittest.TestCase):
+    has_disks = False
+
     def setUp(self):
         self.packages, self.wan = Packages(self), Network(self, "198.51.100")
         self.office = self.machine("hq", self.wan)
@@ -128,7 +130,7 @@ class Fleet(unittest.TestCase):
         opt_in(self.node, self.key, report_timeout=10)
 
     def machine(self, name, network):
-        machine = Machine(self, name, shared=[BUILT.parent])
+        machine = Machine(self, name, shared=[BUILT.parent], has_disk=self.has_disks)
         mount_program(machine)
         network.attach(machine)
         machine.run(f"echo {self.wan.prefix}.10 hq.corp.example >>/etc/hosts")
