@@ -92,7 +92,7 @@ NODE_ROWS = [
     Row("ClientJoinRequest.path", "/api/v1/clients/join", {}, set()),
     Row("ClientProfile.path", "/api/v1/clients/self", {}, set()),
     Row("DiagnosticRequest.path", "/api/v1/fleet/diagnostics", {}, set()),
-    *(Row(f"/api/v1/rollouts/{{name}}/{verb}", f"/api/v1/rollouts/absent/{verb}", {"POST": "administrator"}, {400}) for verb in ("plan", "promote", "rollback")),
+    *(Row(f"/api/v1/rollouts/{{name}}/{verb}", f"/api/v1/rollouts/absent/{verb}", {"POST": "administrator"}, {400}) for verb in ("plan", "promote", "retry", "rollback")),
     Row("SyncResponder.path", "/api/v1/fleet/sync?rollout=absent", {"GET": "settings"}, {404}),
     Row("PollRequest.path", "/api/v1/fleet/poll", {"GET": "nothing"}, {422}),
     Row("PackResponder.path", "/api/v1/fleet/pack", {"POST": "settings"}, {422}),

@@ -78,6 +78,7 @@ SCENARIOS = {
     "reported-problems": ["test_site_problems.Lists.test_the_stored_reports_open"],
     "rollout": ["test_rollouts.Offline.test_the_released_formats_open"],
     "rollout-history and rollout-withdrawn": ["test_revisions.History.test_stored_formats_open"],
+    "run-retry": ["test_run_rules.Rules.test_the_stored_formats_open"],
     "runners": ["test_release_runner.Runner.test_the_released_formats_open"],
     "saved-proxy": ["test_repeated_enrollment.Repetition.test_a_released_enrollment_has_its_proxy"],
     "shared-logins": ["test_zone_private.Logins.test_the_first_format_with_rejections_opens"],

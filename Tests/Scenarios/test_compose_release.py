@@ -7,11 +7,13 @@ from pathlib import Path
 
 from harness import PROGRAM, ROOT, wait_until
 from machines import Machine, recipe
+from registry_machine import PASSWORD, start_registry
 from requirements import needs_root, needs_tools
 
 PAGE = "docs/rollouts.md"
 COMPOSE = (ROOT / ".cache/compose/bin").resolve()
-HOST = "edge.corp.example:4890"
+HOST, REGISTRY = "edge.corp.example:4890", "registry.corp.example"
+WORKING = ": >/ready; trap exit TERM; sleep 3600 & wait"
 # Mounts the program, because a package of a debug build takes long to create.
 INSTALL = f"""
 touch /usr/bin/edgenode && mount --bind {PROGRAM} /usr/bin/edgenode
@@ -24,8 +26,8 @@ systemctl start docker
 """
 
 
-def step(heading, index=0):
-    return recipe(PAGE, heading, index).replace("hq.corp.example:4890", HOST)
+def step(heading, index=0, prefix=f"{HOST}/site"):
+    return recipe(PAGE, heading, index).replace("hq.corp.example:4890/site", prefix)
 
 
 @needs_root
@@ -43,27 +45,37 @@ class ComposeRelease(unittest.TestCase):
         output = self.shop.run(re.search(r"echo \S+ \| sudo edgenode join -", self.office.run("edgenode site add shop-oslo"))[0])
         self.shop.run(re.search(r"curl .*\| sudo sh", output)[0])
 
-    def release(self, version, command):
+    def release(self, version, command, prefix=f"{HOST}/site"):
         """Builds an image with a shell, and returns the output of the manual's commands for CI."""
         self.office.run(f"""
             mkdir -p image && cp --parents /bin/sh /bin/sleep $(ldd /bin/sleep | grep -o '/lib[^ ]*') image
             printf '#!/bin/sh\\n[ -e /ready ]' >image/healthcheck && chmod +x image/healthcheck
-            tar -C image -c . | docker import -c 'CMD ["/bin/sh", "-c", "{command}"]' - {HOST}/site/till:{version}
-            docker push {HOST}/site/till:{version}""")
-        compose = step("Publish the compose file").replace("till:1", f"till:{version}")
+            tar -C image -c . | docker import -c 'CMD ["/bin/sh", "-c", "{command}"]' - {prefix}/till:{version}
+            docker push {prefix}/till:{version}""")
+        compose = step("Publish the compose file", 0, prefix).replace("till:1", f"till:{version}")
         # The machines' docker has no bridge.
         self.office.put("compose.yaml", (compose + "    network_mode: none\n").encode())
-        script = step("Publish the compose file", 1).replace("--run", "--run --timeout 2m")
+        script = step("Publish the compose file", 1, prefix).replace("--run", "--run --timeout 2m")
         return self.office.run(f"{script}\necho released", check=False)
 
     def healthy_images(self):
         return self.shop.run("docker ps --filter health=healthy --format '{{.Image}}'").split()
 
+    @needs_tools("clients/usr/bin/docker-registry")
+    def test_a_stack_from_the_registry_of_the_company_runs(self):
+        self.office.run(f"echo {self.office.address} {REGISTRY} >>/etc/hosts")
+        start_registry(self.office, self.office.address, [REGISTRY], [self.office], has_login=True)
+        self.office.run(f"systemctl restart docker edgenode && docker login -u edge --password-stdin {REGISTRY}", PASSWORD)
+        self.office.run(recipe("docs/sites.md", "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
+        self.shop.run(step("Install the runner").replace("site/stack", f"{REGISTRY}/retail/stack"))
+        wait_until(lambda: "waiting for revisions" in self.shop.run("journalctl -u edgenode-run@till"), "the runner starts")
+        self.assertRegex(self.release(1, WORKING, f"{REGISTRY}/retail"), "released\n$", self.shop.run("journalctl -u edgenode-run@till"))
+        self.assertEqual(self.healthy_images(), [f"{REGISTRY}/retail/till:1"])
+
     def test_a_crashing_build_stops_at_the_canary(self):
-        good = ": >/ready; trap exit TERM; sleep 3600 & wait"
         self.shop.run(step("Install the runner"))
         wait_until(lambda: "waiting for revisions" in self.shop.run("journalctl -u edgenode-run@till"), "the runner starts")
-        self.assertRegex(self.release(1, good), "released\n$", self.shop.run("journalctl -u edgenode-run@till"))
+        self.assertRegex(self.release(1, WORKING), "released\n$", self.shop.run("journalctl -u edgenode-run@till"))
         self.assertEqual(self.healthy_images(), [f"{HOST}/site/till:1"])
 
         self.assertIn("has stopped at the canary shop-oslo: the program exited with status 1", self.release(2, "exit 1"))

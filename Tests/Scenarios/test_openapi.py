@@ -160,6 +160,7 @@ class OpenAPIResponses(SiteScenario):
         self.api("createRevision", TILL, second)
         wait_until(lambda: "canary_seconds_left" in self.api("getFleet")["rollouts"][0], "the canary has the revision")
         self.api("promoteRevision", TILL)
+        self.api("retryRuns", TILL)
         self.api("rollBack", {**TILL, "revision": 1})
         self.assertEqual(self.api("getRollout", TILL)["revisions"][-1]["restores"], 1)
         self.api("getRollout", {"name": "absent"}, status=400)

@@ -42,6 +42,7 @@ ROUTES = [
     Route("DELETE", "rollouts/{name}", "admin", "none", "", 400, ["?if-revision=1"]),
     Route("POST", "rollouts/{name}/plan", "deployer", "none", {}, 400, BAD_JSON),
     Route("POST", "rollouts/{name}/promote", "deployer", "none", "", 400, ["?if-revision=-1"]),
+    Route("POST", "rollouts/{name}/retry", "deployer", "none", "", 400, ["?if-revision=-1"]),
     Route("POST", "rollouts/{name}/rollback", "deployer", "none", "", 400, ["?revision=x"]),
     Route("GET", "sites", "operator", "any", "", 200, ["?site=absent"]),
     Route("POST", "sites", "admin", "none", {"action": "set", "name": "shop", "labels": ["a=b"]}, 200, BAD_JSON),

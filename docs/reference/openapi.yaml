@@ -372,6 +372,23 @@ paths:
         "422": {$ref: "#/components/responses/RolloutRefused"}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/v1/rollouts/{name}/retry:
+    post:
+      operationId: retryRuns
+      tags: [Rollouts]
+      summary: Start the runners' program again wherever it has failed
+      description: Requires the role `deployer`. It creates no revision, and the programs wait for their window.
+      parameters: [{$ref: "#/components/parameters/Rollout"}, {$ref: "#/components/parameters/IfRevision"}]
+      responses:
+        "200":
+          description: The newest revision.
+          content: {application/json: {schema: {$ref: "#/components/schemas/RolloutChange"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "422": {$ref: "#/components/responses/RolloutRefused"}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/rollouts/{name}/rollback:
     post:
       operationId: rollBack
@@ -821,6 +838,7 @@ paths:
                   description: "`poll` registers the runner, `report` records a status, and `retry` discards the result."
                 id: {type: integer, description: "For `report`, the ID of the revision."}
                 status: {type: object, description: "For `report`, a `RunStatus`, with `exitStatus` instead of `exit_status`."}
+                isIdle: {type: boolean, description: "For `poll`, true if the caller has the runner's lock and no program is running."}
       responses:
         "200":
           description: The result.
@@ -836,6 +854,8 @@ paths:
                     required: [changed]
                     properties:
                       changed: {type: boolean, description: Whether the node has saved a change.}
+                      window: {type: string, description: "After `retry`, the window for which the program waits."}
+                      isOwn: {type: boolean, description: "After `retry`, true if nothing was changed because this node has created the rollout."}
                       due:
                         type: object
                         description: The active revision, if the program has to run for it.
@@ -844,6 +864,9 @@ paths:
                           id: {type: integer, description: The revision's ID.}
                           number: {type: integer, description: The revision's number.}
                           images: {type: array, items: {type: object}, description: The images as in the signed list.}
+                          content: {type: string, description: A hash of the images and modules.}
+                          window: {type: string, description: The hours in which the program may start.}
+                          retry: {type: integer, description: The serial of the head office's last retry.}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "500": {$ref: "#/components/responses/ControlFailure"}
@@ -1830,6 +1853,7 @@ components:
         exit_status: {type: integer, description: The exit status of a failed program. Absent if it did not finish.}
         output: {type: string, description: The last 400 bytes of a failed program's output.}
         machine: {type: string, description: The client node on which the program has failed.}
+        window: {type: string, description: The window for which a pending program waits.}
 
     RolloutSummary:
       type: object
