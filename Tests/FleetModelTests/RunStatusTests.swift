@@ -7,6 +7,12 @@ import Testing
 @Suite struct RunStatusTests {
     private static let crash = RunStatus(.failed, exitStatus: 3, output: "starting\n  no database \n")
 
+    private static var closed: RunStatus {
+        var run = RunStatus(.pending)
+        run.window = "Mon-Fri 22:00-06:00"
+        return run
+    }
+
     private static func progress(_ run: RunStatus?, revision: Int = 1, isCandidate: Bool = false)
         -> RolloutProgress
     {
@@ -22,11 +28,15 @@ import Testing
     }
 
     /// Returns the progress of a site that has a complete node without a runner, and a second node.
-    private func site(with second: NodeReport, isOnline: Bool, isCanary: Bool) throws -> RolloutProgress {
+    private func site(with second: NodeReport, isOnline: Bool, isCanary: Bool, retry: UInt64? = nil) throws
+        -> RolloutProgress
+    {
         var delivery = Rollout.Delivery()
         delivery.targets = [SiteSelector(rawValue: "shop-*")]
         delivery.canaries = isCanary ? delivery.targets : []
-        let rollout = Rollout("till", after: nil, Rollout.Content(), delivery, now: 1000)
+        var rollout = Rollout("till", after: nil, Rollout.Content(), delivery, now: 1000)
+        rollout.serial = retry ?? rollout.serial
+        rollout.retry = retry
         var table = FleetTable()
         let first = SignedReport(Self.report(Self.progress(nil)), key: try NodeKey.generate())
         let key = try NodeKey.generate()
@@ -43,7 +53,7 @@ import Testing
             (RunStatus(.succeeded), true, .complete), (RunStatus(.running), true, .waiting),
             (RunStatus(.pending), true, .waiting), (Self.crash, true, .failed),
             (RunStatus(.succeeded), false, .pending), (RunStatus(.running), false, .pending),
-            (Self.crash, false, .failed),
+            (Self.crash, false, .failed), (Self.closed, true, .waiting),
         ]
         for (run, isOnline, state) in cases {
             let report = Self.report(Self.progress(run, isCandidate: true))
@@ -59,6 +69,17 @@ import Testing
             #expect(try site(with: report, isOnline: false, isCanary: true).state == .pending)
             let found = try site(with: report, isOnline: false, isCanary: false)
             #expect(found.state == .complete && found.run?.state == .pending)
+        }
+    }
+
+    @Test func aFailureCountsAgainOnceTheNodeHasTheRetry() throws {
+        let cases: [(serial: UInt64, RolloutProgress.State, RunStatus.State)] = [
+            (1000, .pending, .pending), (1001, .failed, .failed),
+        ]
+        for (serial, state, run) in cases {
+            let report = Self.report(Self.progress(Self.crash), serial: serial)
+            let found = try site(with: report, isOnline: true, isCanary: true, retry: 1001)
+            #expect(found.state == state && found.run?.state == run)
         }
     }
 

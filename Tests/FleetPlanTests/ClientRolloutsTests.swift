@@ -114,6 +114,20 @@ extension ClientRollouts {
         #expect(rollouts.takeOffers([:]).isEmpty && !rollouts.isPullable("till"))
     }
 
+    @Test func aClientNodeIsNewOnlyToTheFirstContentOfItsFirstReply() {
+        var new = ClientRollouts()
+        var old = ClientRollouts()
+        _ = old.takeOffers([:])
+        _ = old.takeOffers(["till": 1])
+        _ = new.takeOffers(["till": 1])
+        old.hear([Member(activating: 1).offer()])
+        new.hear([Member(activating: 1).offer()])
+        #expect(old.runTarget(of: "till")?.isFirstInstall == false)
+        #expect(new.runTarget(of: "till")?.isFirstInstall == true)
+        new.hear([Member(activating: 1, 2).offer()])
+        #expect(new.runTarget(of: "till")?.isFirstInstall == false)
+    }
+
     @Test func theStatusWaitsForTheNewestRevisionAndTheReportDoesNot() {
         let cases: [(RolloutProgress, String?)] = [
             (RolloutProgress(.complete), nil),

@@ -19,7 +19,7 @@ struct PublicStatusTests {
         "peers.software", "peers.name", "warming.name", "certificates.name", "site.name", "checks.name",
         "checks.summary", "site.rollouts.key.wholeLayers.reason", "survival.atRisk.reason",
         "survival.unknown.node", "survival.unknown.reason", "site.failedPulls.code",
-        "site.rollouts.key.run.machine",
+        "site.rollouts.key.run.machine", "site.rollouts.key.run.window",
     ]
 
     private func get(_ path: String, _ status: NodeStatus) async -> String {

@@ -119,10 +119,12 @@ package struct RunRecord: Codable, Sendable, Equatable {
         starts = 0
     }
 
-    /// Completes a record of release 0.5.0, if it is of one of these revisions.
+    /// Completes a record of release 0.5.0, if it is of one of these revisions. That release has ignored all retries
+    /// so far, and they may be older than its failure.
     package mutating func learnContent(from revisions: [SiteRelease.Revision]) {
-        guard content == nil else { return }
-        content = revisions.first { $0.id == revision }?.content
+        guard content == nil, let started = revisions.first(where: { $0.id == revision }) else { return }
+        content = started.content
+        retry = started.retry
     }
 
     private static let interrupted = RunStatus(.failed, output: "it was interrupted \(startLimit) times")

@@ -54,7 +54,8 @@ package final class RunLedger: Sendable {
         for name in completed.keys {
             guard let installed = records.records.value[name] else { continue }
             let revisions = [installed.active, installed.previous].compactMap(\.self)
-            completed[name]?.learnContent(from: revisions.map { SiteRelease.Revision($0) })
+            let retry = library.lists.value[name]?.rollout.retry
+            completed[name]?.learnContent(from: revisions.map { SiteRelease.Revision($0, retry: retry) })
         }
         guard completed != runs.value else { return }
         runs.update { [completed] in $0 = completed }
