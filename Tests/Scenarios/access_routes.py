@@ -133,6 +133,7 @@ NODE_ROWS = [
     Row("CertificateService.path", "/api/v1/tls/certificate", {}, set()),
     Row("ClaimResponder.path", "/api/v1/fleet/claim", {}, set()),
     Row("DiagnosticPeerResponder.path", "/api/v1/fleet/diagnostics/peer", {}, set()),
+    Row("NeighborResponder.path", "/api/v1/fleet/neighbor", {}, set()),
     Row("PeerClientQuery.path", "/api/v1/clients/member", {}, set()),
     Row("PlatformResponder.path", "/api/v1/fleet/platforms", {}, set()),
     Row("RotationService.path", "/api/v1/cluster/rotation", {}, set()),

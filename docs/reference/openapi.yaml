@@ -2243,7 +2243,7 @@ components:
         name: {type: string, description: The rollout's name.}
         revision: {type: integer, description: The revision's number.}
         changed: {type: boolean, description: False if the rollout already was as requested.}
-        local: {type: boolean, description: True if only this node was rolled back.}
+        local: {type: boolean, description: True if the change was made at a site.}
         notes: {type: array, items: {type: string}, description: Notes for the operator.}
         details:
           $ref: "#/components/schemas/Revision"
@@ -2252,6 +2252,14 @@ components:
         estimate:
           $ref: "#/components/schemas/TransferEstimate"
           description: Only after a dry run, and only if it could be computed.
+        followed:
+          type: array
+          items: {type: string}
+          description: After a rollback at a site, the names of its other nodes that serve the same revision.
+        not_followed:
+          type: array
+          items: {type: string}
+          description: The names of those that do not yet. `notes` has the reasons.
 
     RolloutDiff:
       type: object

@@ -24,7 +24,9 @@ struct RolloutCommand: AsyncParsableCommand {
     static func show(_ change: RolloutChange, _ options: FleetOptions, _ text: String) throws {
         for note in change.notes { Terminal.printError("note: \(note)") }
         let content = change.details.map(RevisionText.content) ?? []
-        try options.show(change, lines: [text] + content + RevisionText.changes(change.diff))
+        let nodes = [("followed", change.followed ?? []), ("not followed", change.notFollowed ?? [])]
+        let followers = nodes.filter { !$1.isEmpty }.map { "\($0): \($1.joined(separator: ", "))" }
+        try options.show(change, lines: [text] + followers + content + RevisionText.changes(change.diff))
     }
 
     struct Precondition: ParsableArguments {
@@ -92,7 +94,7 @@ struct RolloutCommand: AsyncParsableCommand {
             commandName: "rollback", abstract: "Return to the previous revision.",
             discussion: """
                 At the head office, creates a revision with the earlier content for all sites. \
-                At a site, switches that node back at once, without a network, until other content arrives. \
+                At a site, switches that site's nodes back at once, without the WAN, until other content arrives. \
                 Repeating the command changes nothing.
                 """)
 

@@ -65,6 +65,11 @@ struct NodeLink: LinkHost {
         }
     }
 
+    func adopt(_ profile: NeighborState.Profile) async throws {
+        try await StateFile.onThread { try parts.configuration.saveProfile(ofNeighbor: profile) }
+        _ = try await reloader.reload()
+    }
+
     func checkCertificate() async -> Problem? {
         try? await StateFile.onThread { parts.configuration.uncertifiedAddressProblem }
     }

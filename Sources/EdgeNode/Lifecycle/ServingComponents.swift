@@ -362,7 +362,10 @@ struct ServingComponents: Sendable {
         let platforms = Router.Route(
             .exact(PlatformResponder.path), about: "the platforms of a node's clients",
             PlatformResponder(fleet.clients))
-        var common = [sync, claims, platforms] + (identity?.nodeRoutes ?? [])
+        let neighbors = Router.Route(
+            .exact(NeighborResponder.path), about: "the rollouts of a site's other nodes",
+            fleet.service.site.neighborResponder)
+        var common = [sync, claims, platforms, neighbors] + (identity?.nodeRoutes ?? [])
         common.append(
             Router.Route(
                 .exact(PeerClientQuery.path), about: "a member's client listener and client nodes",

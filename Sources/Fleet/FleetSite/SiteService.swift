@@ -29,7 +29,11 @@ package final class SiteService: Sendable {
         self.logger = logger
         node = initial.node.key.id
         environment = Watched(initial)
-        library = RolloutLibrary(directory: directory, logger: logger)
+        library = RolloutLibrary(directory: directory, logger: logger) { [node] list in
+            guard list.signer != node else { return [] }
+            // The list's own revision may be about to become active.
+            return Set([list.rollout.id] + (records.records.value[list.rollout.name]?.sharedRevisions ?? []))
+        }
         var follower: ReleaseFollower?
         if initial.isClientNode {
             follower = ReleaseFollower(
@@ -47,6 +51,8 @@ package final class SiteService: Sendable {
     }
 
     package var claimResponder: ClaimResponder { ClaimResponder(records) }
+
+    package var neighborResponder: NeighborResponder { reporter.neighbors.responder }
 
     package var runners: RunnerService {
         RunnerService(ledger: reporter.runs, agent: agent, reporter: reporter)
@@ -87,6 +93,7 @@ package final class SiteService: Sendable {
         async let installing: Void = installRollouts()
         async let applying: Void = applySettingsOfRollouts(apply)
         async let saving: Void = clientNodes.keepSaved()
+        async let _: Void = reporter.neighbors.run { try await host.adopt($0) }
         await driver.run()
         _ = await (installing, applying, saving)
     }
@@ -113,9 +120,9 @@ package final class SiteService: Sendable {
         }
     }
 
-    /// Rolls back only this node.
-    package func rollBack(_ name: String, to revision: Int?) async throws -> LocalRollback {
-        try await agent.rollBack(name, to: revision)
+    /// Rolls back only this site.
+    package func rollBack(_ name: String, to revision: Int?) async throws -> SiteRollback {
+        try await reporter.neighbors.rollBack(name, to: revision)
     }
 
     package func release(_ rollout: Rollout) async throws { try await agent.release(rollout) }

@@ -43,6 +43,22 @@ extension SiteEnrollment {
 }
 
 extension NodeConfiguration {
+    /// Saves parts of a neighbor's profile, until the head office is reachable again. The signers and the settings
+    /// never come from a neighbor. Blocks.
+    package func saveProfile(ofNeighbor profile: NeighborState.Profile) throws {
+        let data = DataDirectory(node.dataDirectory)
+        guard var saved = try SiteEnrollment.read(in: data.path), saved.login == enrollment?.login else {
+            return
+        }
+        guard profile.nodes.contains(where: { $0.key == saved.key }) else {
+            throw CommandFailure(.badData, "the neighbor's profile does not list this node")
+        }
+        saved.profile.site.labels = profile.labels
+        saved.profile.site.timeZone = profile.timeZone
+        saved.profile.site.nodes = profile.nodes
+        try saved.save(in: data, isRefresh: true)
+    }
+
     /// Updates the files that are derived from the enrollment, including the node's certificate. Blocks.
     /// - Parameter extendingAuthority: whether the CA may be replaced by one that permits more names.
     package func installSiteFiles(extendingAuthority: Bool = false) throws {

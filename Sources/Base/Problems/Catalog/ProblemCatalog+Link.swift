@@ -3,6 +3,7 @@ extension ProblemCatalog {
         title: "The link to the head office",
         codes: [
             .parentRefusesLogin, .parentRefusesReports, .reportsNotRouted, .parentTakesNoReports,
+            .reportsThroughNeighbor, .nodesDisagree,
             .rolloutNotRelayed, .relayedSignerUntrusted, .profileNotApplied, .addressUncertified,
             .certificateRejected, .settingsReverted, .settingsInvalid, .settingsIgnored,
         ])
@@ -41,6 +42,28 @@ extension ProblemCode {
         remedy: """
             upgrade the parent, or let the proxy in front of it pass /api/v1/ on; \
             if this node needs no rollouts, set fleet.report = false
+            """)
+
+    package static let reportsThroughNeighbor = ProblemCode(
+        "reports_through_neighbor", .warning,
+        summary: "a node reaches the head office only through another node of its site",
+        text: """
+            this node cannot reach the head office; it follows the site's other nodes, which pass its reports on, \
+            but gets no new settings
+            """,
+        remedy: "check its gateway, DNS, firewall and proxy with edgenode doctor on that node",
+        siteRemedy: "to find the cause, run edgenode site doctor {site:shell}",
+        isPublic: true)
+
+    package static let nodesDisagree = ProblemCode(
+        "nodes_disagree", .warning,
+        summary: "a node has long served another revision than the other nodes of its site",
+        text:
+            "this node has not switched to revision {revision} of rollout {subject}, which {neighbor} serves",
+        remedy: "edgenode status on that node shows what it waits for",
+        siteRemedy: """
+            edgenode rollout status {subject:shell} shows what it waits for, and edgenode site logs {site:shell} \
+            why it does not follow a rollback
             """)
 
     package static let rolloutNotRelayed = ProblemCode(

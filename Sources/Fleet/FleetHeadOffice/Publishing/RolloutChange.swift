@@ -18,7 +18,7 @@ package struct RolloutChange: Codable, Sendable, Equatable {
     package var revision: Int
     /// False if the rollout already was as requested.
     package var changed = true
-    /// True if only this node was rolled back.
+    /// True if the change was made at a site.
     package var local = false
     package var notes: [String] = []
     /// The revision that was created or, after a dry run, would be.
@@ -26,6 +26,9 @@ package struct RolloutChange: Codable, Sendable, Equatable {
     package var diff: RolloutDiff?
     /// Only after a dry run, and only if it could be computed.
     package var estimate: TransferEstimate?
+    /// After a rollback at a site: the names of its other nodes that have followed, and of those that have not.
+    package var followed: [String]?
+    package var notFollowed: [String]?
 }
 
 extension RolloutChange {

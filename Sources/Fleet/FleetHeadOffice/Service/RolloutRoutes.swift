@@ -104,7 +104,8 @@ package struct RolloutRoutes: Sendable {
         guard !fleet.environment.isClientNode else {
             throw CommandFailure(
                 .usage,
-                "a client node follows the site's nodes; run the command on them, or at the head office")
+                "a client node follows the site's nodes; run the command on any one of them, or at the head office"
+            )
         }
         let isFromAnotherNode = fleet.publisher.own(name) == nil && fleet.site.list(named: name) != nil
         guard isFromAnotherNode, request.expectedRevision == nil else {
@@ -112,10 +113,11 @@ package struct RolloutRoutes: Sendable {
                 try await fleet.publisher.rollBack(name, to: request.argument, context(of: request, caller))
             }
         }
-        try caller.admission.demand(.admin, "to roll back only this node", caller.request)
+        try caller.admission.demand(.admin, "to roll back only this site", caller.request)
         let result = try await fleet.site.rollBack(name, to: request.argument)
         return RolloutChange(
-            name: name, revision: result.revision, changed: result.changed, local: true, notes: result.notes)
+            name: name, revision: result.revision, changed: result.changed, local: true, notes: result.notes,
+            followed: result.followed, notFollowed: result.notFollowed)
     }
 
     private func remove(_ name: String) async throws -> RolloutChange {

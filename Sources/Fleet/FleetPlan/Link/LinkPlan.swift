@@ -1,5 +1,6 @@
 import FleetModel
 import NodeConfig
+import Problems
 import Upstream
 
 /// Decides everything that a node does on its link to the head office (docs/architecture.md, "The link").
@@ -17,6 +18,8 @@ package struct LinkPlan: Sendable {
     private var health = HealthSchedule()
     private var rejections = RejectedLists()
     private var acceptedReports = 0
+    /// Whether a reply has arrived other than through a neighbor, which leaves out the hash of the profile.
+    private var hasOwnReply = false
     private var isWaitingForTime = true
 
     /// - Parameter written: the content of the node's file of settings.
@@ -60,7 +63,13 @@ package struct LinkPlan: Sendable {
         status.problems = order.compactMap { uplinks[$0]?.problem }
         status.problems += [profile.problem, trial.plan.problem].compactMap(\.self)
         status.problems += rejections.problems
+        if reportsThroughNeighbor { status.problems.append(Problem(.reportsThroughNeighbor)) }
         return status
+    }
+
+    private var reportsThroughNeighbor: Bool {
+        order.contains(where: \.isNeighbor)
+            && uplinks.allSatisfy { $0.isNeighbor ? $1.contact == .accepted : $1.contact?.outage != nil }
     }
 
     // MARK: events
@@ -97,6 +106,7 @@ package struct LinkPlan: Sendable {
         switch result {
         case .replied(let exchange):
             acceptedReports += 1
+            if !uplink.isNeighbor { hasOwnReply = true }
             health.record(exchange.report.health, measuredAt: exchange.start)
             // A member's reply does not show that the settings reach the parents.
             if uplink.upstream != nil || !step.view.hasParents {
@@ -146,7 +156,7 @@ package struct LinkPlan: Sendable {
     private mutating func advanceUplinks(_ step: inout LinkStep) {
         var context = UplinkPlan.Context(
             health: health.latest, savedProfileHash: profile.savedHash,
-            lacksProfileHash: acceptedReports > 0 && !profile.hasHadOffer)
+            lacksProfileHash: hasOwnReply && !profile.hasHadOffer)
         for uplink in order {
             uplinks[uplink]?.advance(context, &step)
             context.earlierReplica = context.earlierReplica ?? uplinks[uplink]?.replicatedConfiguration

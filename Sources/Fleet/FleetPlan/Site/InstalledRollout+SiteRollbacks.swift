@@ -22,6 +22,9 @@ extension InstalledRollout {
         return active.id <= current.newest && !rollbacks.ended.contains(current) ? current : nil
     }
 
+    /// The `id` of each revision whose signed list a neighbor may need in order to follow a rollback.
+    package var sharedRevisions: [UInt64] { revisions.map(\.id) + [siteRollback?.newest].compactMap(\.self) }
+
     /// What the site's other nodes learn of this record.
     package func standing(isServed: Bool) -> NeighborState.Standing {
         var log = rollbacks ?? RollbackLog()

@@ -103,6 +103,8 @@ package struct FleetEnvironment: Sendable {
     let parentRegistries: Set<String>?
     /// At an enrolled site: the keys of its nodes.
     let siteKeys: Set<String>?
+    /// What the site's other nodes learn of the profile. Nil unless the node has one.
+    let sharedProfile: NeighborState.Profile?
     /// Whether this node logs in to a parent as its site.
     let usesSiteLogin: Bool
     /// Saves the registries and modules that `edgenode clients update` gives to this machine's clients.
@@ -138,6 +140,8 @@ package struct FleetEnvironment: Sendable {
         appliedSettings = SettingsLayer.digest(of: configuration.distributed.layers.profile)
         let record = configuration.siteProfile?.site
         timeZone = record?.timeZone ?? configuration.clientEnrollment?.profile.timeZone
+        sharedProfile = record.map { [offeredSettings] in NeighborState.Profile($0, settings: offeredSettings)
+        }
         siteKeys = configuration.mode.isEnrolled ? Set(record?.nodes.map(\.key) ?? []) : nil
         usesSiteLogin = configuration.mode.parents.contains {
             if case .enrollment = $0 { true } else { false }
@@ -190,6 +194,10 @@ package struct FleetEnvironment: Sendable {
     package static func defect(ofSettings text: String) -> String? {
         do { _ = try RolloutSettings(text) } catch { return "\(error)" }
         return nil
+    }
+
+    var trustsAnySigner: Bool {
+        !settings.trustedKeys.isEmpty || members.contains { $0.roles.contains(.rollout) }
     }
 
     func trusts(_ signer: NodeID) -> Bool {

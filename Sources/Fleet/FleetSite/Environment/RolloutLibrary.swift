@@ -19,11 +19,19 @@ package final class RolloutLibrary: Sendable {
 
     package let lists: Watched<[String: SignedRollout]>
     private let directory: String
+    private let archive: RevisionArchive
+    private let keptRevisions: @Sendable (SignedRollout) -> Set<UInt64>
     private let lock = AsyncMutex()
 
     /// Blocks.
-    init(directory: String, logger: Logger) {
+    /// - Parameter keptRevisions: returns the revisions whose lists must stay when another list replaces this one.
+    init(
+        directory: String, logger: Logger,
+        keptRevisions: @escaping @Sendable (SignedRollout) -> Set<UInt64> = { _ in [] }
+    ) {
         self.directory = directory
+        self.keptRevisions = keptRevisions
+        archive = RevisionArchive(directory: directory)
         var found: [String: SignedRollout] = [:]
         for file in (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         where file.hasSuffix(Self.suffix) {
@@ -68,10 +76,26 @@ package final class RolloutLibrary: Sendable {
             if all.isEmpty {
                 try await StateFile.onThread { [directory] in Self.createReserve(beside: directory) }
             }
-            try await StateFile("\(directory)/\(new.name)\(Self.suffix)", usesReserve: true).save(
-                signed.bytes)
+            let path = "\(directory)/\(new.name)\(Self.suffix)"
+            if let replaced = all[new.name] {
+                let ids = new.removed ? [] : keptRevisions(replaced)
+                try await StateFile.onThread { [archive] in archive.retire(replaced, at: path, keeping: ids) }
+            }
+            try await StateFile(path, usesReserve: true).save(signed.bytes)
             lists.update { $0[new.name] = signed }
             return true
         }
+    }
+
+    /// Returns the newest list or an earlier one that has a revision.
+    func list(of name: String, withRevision id: UInt64) async -> SignedRollout? {
+        guard let newest = lists.value[name] else { return nil }
+        if newest.revision(withID: id) != nil { return newest }
+        return try? await StateFile.onThread { [archive] in archive.list(of: name, withRevision: id) }
+    }
+
+    /// Keeps an earlier list whose signer is trusted.
+    func keep(_ signed: SignedRollout, forRevision id: UInt64) async {
+        try? await StateFile.onThread { [archive] in archive.add(signed, forRevision: id) }
     }
 }

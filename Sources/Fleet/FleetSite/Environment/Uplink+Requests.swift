@@ -39,6 +39,8 @@ extension Uplink {
     }
 
     package static let path = "/api/v1/fleet/sync"
+    /// Where the nodes of a site ask each other.
+    static let neighborPath = "/api/v1/fleet/neighbor"
     private static let memberLimit = 3
 
     /// The parents with a URL, and the members that are up and may sign rollouts or are parents.
@@ -118,6 +120,8 @@ extension Uplink {
                 guard case .refused(let refusal) = error else { throw error }
                 throw Refusal(status: refusal.status, body: refusal.body)
             }
+        case .neighbor(let node):
+            return try await Uplink.member(node).get(query, at: Self.neighborPath, limit: limit, environment)
         case .member(let node):
             var bytes: [UInt8] = []
             while let network = environment.node.cluster?.network, bytes.count <= limit {

@@ -50,6 +50,7 @@ struct LinkDriver {
                         message.event, in: view(), at: clock.now, random: .random(in: 0...1))
                     publish()
                     for action in step.actions { perform(action, in: &group) }
+                    reporter.neighbors.exchange.refresh()
                     // Much of the view changes without an event.
                     nextTick = clock.now + min(environment.settings.interval, .seconds(1))
                     if let deadline = step.deadline { nextTick = min(nextTick, deadline) }
@@ -94,6 +95,7 @@ struct LinkDriver {
         var view = LinkView(interval: current.settings.interval)
         view.isMetered = current.isMetered
         view.uplinks = Uplink.all(in: current)
+        if let neighbor = reporter.neighbors.uplink { view.uplinks.append(neighbor) }
         view.hasParents = !current.parents.isEmpty
         view.isEnrolled = current.siteKeys != nil || current.isClientNode
         view.isClientNode = current.isClientNode
@@ -130,6 +132,9 @@ struct LinkDriver {
 
     private mutating func perform(_ action: LinkAction, in group: inout DiscardingTaskGroup) {
         switch action {
+        case .open(.neighbor):
+            // A neighbor passes on only the reports of its own site.
+            break
         case .open(let uplink):
             start(.forwarder(uplink), in: &group) { [reporter] in
                 await Flow.$isPrefetch.withValue(true) { await reporter.forwardReports(to: uplink) }

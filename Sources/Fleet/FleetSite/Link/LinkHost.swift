@@ -19,6 +19,8 @@ package protocol LinkHost: Sendable {
     /// Whether the node has learned of its removal, and its active profile does not say so yet.
     var isNotifiedOfRemoval: Bool { get }
     func perform(_ operation: ProfileOperation) async throws -> ProfileResult
+    /// Saves and applies the labels, the time zone and the nodes that a neighbor has from the head office.
+    func adopt(_ profile: NeighborState.Profile) async throws
     /// Returns a problem if the node's certificate has none of its addresses.
     func checkCertificate() async -> Problem?
 

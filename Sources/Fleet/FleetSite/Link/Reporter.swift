@@ -11,6 +11,7 @@ import Synchronization
 final class Reporter: Sendable {
     let link: LinkChannel
     let neighborhood: Neighborhood
+    let neighbors: NeighborService
     let diagnostics: SiteDiagnostics
     let key: NodeKey
     let clock: FleetClock
@@ -35,6 +36,8 @@ final class Reporter: Sendable {
         clock = environment.value.clock
         sequence = Mutex(UInt64(clamping: clock.milliseconds))
         neighborhood = Neighborhood(process: process, environment)
+        neighbors = NeighborService(
+            library: library, records: runs.records, agent: agent, environment, logger: logger)
         diagnostics = SiteDiagnostics(environment, logger: logger)
         voucher = ClientNodeVoucher(clientNodes, environment)
         self.library = library

@@ -57,9 +57,17 @@ struct UplinkClient: Sendable {
             health: health, namesInUse: request.includes(namesInUse: names) ? names : nil,
             clientNodes: list?.summary, lacksProfileHash: request.lacksProfileHash)
         let sender = environment
-        let reply = try await uplink.send(
-            signed, clients: (list, reporter.voucher.acceptedList(at: uplink)), pollingFor: nameNeighbors(),
-            sender)
+        var reply = try await reporter.neighbors.relay.watching(uplink) {
+            try await uplink.send(
+                signed, clients: (list, reporter.voucher.acceptedList(at: uplink)),
+                pollingFor: nameNeighbors(),
+                sender)
+        }
+        if uplink.isNeighbor {
+            // The lists and the profile are out of reach, and come from `NeighborFollower` instead.
+            reply.offers = [:]
+            reply.profileHash = nil
+        }
         reporter.voucher.setAcceptedList(list, at: uplink)
         reporter.take(reply, from: uplink)
         var exchange = ReportExchange(
@@ -119,6 +127,7 @@ struct UplinkClient: Sendable {
 
     private func fetchLists(_ offers: [String: UInt64]) async -> FetchedLists {
         var fetched = FetchedLists()
+        if uplink.isNeighbor { return fetched }
         // The nodes of a head office replicate their rollouts instead of installing them.
         if case .member(let node) = uplink, environment.isHeadOfficePeer(node) { return fetched }
         await reporter.agent.noteOffers(Set(offers.keys))

@@ -119,7 +119,9 @@ actor SiteAgent {
     /// Returns to the last revision that was complete on this node, until one with other content is signed.
     /// Repeating the call changes nothing.
     /// - Parameter revision: the revision to return to. It may be a withdrawn one. The newest one ends the rollback.
-    func rollBack(_ name: String, to revision: Int?) async throws -> LocalRollback {
+    func rollBack(_ name: String, to revision: Int?, neighbors: [NeighborState.Entry]) async throws
+        -> LocalRollback
+    {
         let time = environment.value.clock.agreedSeconds
         let change = try await restart(name) { [records, library] in
             guard let before = records.records.value[name], let newest = library.lists.value[name]?.rollout
@@ -127,8 +129,7 @@ actor SiteAgent {
                 throw CommandFailure(.usage, "no revision of \(name) has been complete on this node")
             }
             var record = before
-            try record.rollBack(from: newest, to: revision)
-            if record != before { record.noteRollback(from: newest, at: time) }
+            try record.rollBackSite(from: newest, to: revision, at: time, neighbors: neighbors)
             try await records.set(record, for: name)
             let undo =
                 "to undo the rollback, run: edgenode rollout rollback \(name) --revision \(newest.revision)"
@@ -139,6 +140,38 @@ actor SiteAgent {
             try await restart(name) { try await self.attempt(newest) { $0.restoreActive() } }
         }
         return change
+    }
+
+    /// Follows the rollbacks of the site's other nodes.
+    /// - Returns: the `id` of a revision that has to be added to `fetched` first, or nil.
+    func agree(on name: String, with neighbors: [NeighborState.Entry], fetched: [Rollout]) async throws
+        -> UInt64?
+    {
+        let decide: @Sendable () -> SiteAgreement.Step = { [library, records, environment] in
+            guard let list = library.lists.value[name]?.rollout else { return .keep }
+            return SiteAgreement(
+                list, installed: records.records.value[name], site: environment.value.site,
+                neighbors: neighbors,
+                fetched: fetched
+            ).step
+        }
+        var step = decide()
+        if case .save = step {
+            step = try await restart(name) { [records, logger] in
+                // The worker may have changed the record before it stopped.
+                let step = decide()
+                guard case .save(let record) = step else { return step }
+                let isSwitch = record.active != records.records.value[name]?.active
+                try await records.set(record, for: name)
+                if isSwitch {
+                    logger.notice(
+                        "rollout \(name), revision \(record.active.revision): chosen on another node of the site"
+                    )
+                }
+                return step
+            }
+        }
+        return if case .fetch(let id) = step { id } else { nil }
     }
 
     /// Releases what this node keeps of a rollout that no longer targets it.
