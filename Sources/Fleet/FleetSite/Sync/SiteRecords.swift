@@ -88,6 +88,7 @@ package final class SiteRecords: Sendable {
     }
 
     func set(_ record: InstalledRollout?, for name: String) async throws {
+        if record == nil, records.value[name] != nil { await transfers.forget(name) }
         try await lock.locked {
             var next = records.value
             guard next[name] != record else { return }

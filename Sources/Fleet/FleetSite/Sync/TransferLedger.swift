@@ -63,6 +63,13 @@ final class TransferLedger: Sendable {
         await save()
     }
 
+    /// Ends the counting for a rollout that the node has released. The bases for a later rollout of that name are outside
+    /// its history, so a parent's refusal of them repeats no earlier fault.
+    func forget(_ name: String) async {
+        guard entries.update({ $0.removeValue(forKey: name) }) != nil else { return }
+        await save()
+    }
+
     /// Records why layers of a revision crossed whole. A resumed layer keeps the reason of its first attempt.
     func record(wholeLayers reasons: [String: String], of revision: Rollout) async {
         guard !reasons.isEmpty, let known = entry(for: revision) else { return }
