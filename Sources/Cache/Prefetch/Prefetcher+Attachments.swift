@@ -61,7 +61,7 @@ extension Prefetcher {
                     guard outages[image.repository.registry, default: 0] < 2 else { continue }
                     running += 1
                     group.addTask {
-                        var plan = PrefetchPlan(WarmList(), ImageList(platforms, scope: scope))
+                        var plan = PrefetchPlan(WarmList(), ImageList(platforms(for: image), scope: scope))
                         plan.images.add(image)
                         return (image, (try? await run.fetchItems(of: &plan)) == nil ? nil : plan)
                     }

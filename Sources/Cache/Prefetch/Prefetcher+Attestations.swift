@@ -14,7 +14,8 @@ extension Prefetcher {
             func part(_ digest: Digest, _ id: ContentID) -> Part {
                 Part(name: stored.referenceName(of: digest), digest: digest, size: 0, id: id)
             }
-            var graph = ImageGraph(image.digest.map { [$0] } ?? [], platforms: platforms, isLimited: true)
+            var graph = ImageGraph(
+                image.digest.map { [$0] } ?? [], platforms: platforms(for: image), isLimited: true)
             while let node = graph.next() {
                 let own = part(node.digest, .manifest(image.repository, .digest(node.digest)))
                 if node.isAttachment, try await !fetchIfOffered(own) { continue }

@@ -16,7 +16,8 @@ extension Prefetcher {
     /// Reads only the store.
     package func storedImage(_ image: ImageReference, findsAttachments: Bool) async throws -> StoredImage {
         let repository = try storedRepository(of: image)
-        var graph = ImageGraph(image.digest.map { [$0] } ?? [], platforms: platforms, isLimited: true)
+        var graph = ImageGraph(
+            image.digest.map { [$0] } ?? [], platforms: platforms(for: image), isLimited: true)
         var stored = StoredImage()
         while let node = graph.next() {
             guard findsAttachments || !node.isAttachment else { continue }

@@ -40,12 +40,23 @@ package struct Prefetcher: Sendable {
     package var content: any ContentService
     package var priority = FetchOptions.Priority.prefetch
     package let directory: RegistryDirectory
+    /// Empty for all platforms.
     package var platforms: [Platform]
+    /// The further platforms of single images, as a compose file names them, by the image's digest.
+    package var namedPlatforms: [Digest: [Platform]] = [:]
 
     package init(
         _ store: ChunkStore, content: any ContentService, directory: RegistryDirectory, platforms: [Platform]
     ) {
         (self.store, self.content, self.directory, self.platforms) = (store, content, directory, platforms)
+    }
+
+    /// Returns the platforms that are wanted of an image with a digest; empty for all.
+    package func platforms(for image: ImageReference) -> [Platform] {
+        guard !platforms.isEmpty, let named = image.digest.flatMap({ namedPlatforms[$0] }) else {
+            return platforms
+        }
+        return platforms + named
     }
 
     /// Returns the repository under which an image is stored, after aliases and rewrites.
@@ -118,6 +129,7 @@ package struct Prefetcher: Sendable {
         var foreign: Set<ReferenceName> = []
         for image in images {
             let stored = try storedRepository(of: image)
+            let platforms = platforms(for: image)
             var graph = ImageGraph(image.digest.map { [$0] } ?? [], platforms: platforms, isLimited: true)
             while let node = graph.next() {
                 let name = stored.referenceName(of: node.digest)

@@ -1,5 +1,6 @@
 import Glibc
 import GoModule
+import OCI
 import Support
 import Workloads
 
@@ -21,12 +22,18 @@ package enum SelectorFile {
         package let isInferred: Bool
         /// Whether container clients read the name too, as in a manifest.
         package let isForClients: Bool
+        /// The `platform` of a compose service.
+        package let platform: Platform?
 
-        package init(name: String, location: String?, isInferred: Bool = false, isForClients: Bool = false) {
+        package init(
+            name: String, location: String?, isInferred: Bool = false, isForClients: Bool = false,
+            platform: Platform? = nil
+        ) {
             self.name = name
             self.location = location
             self.isInferred = isInferred
             self.isForClients = isForClients
+            self.platform = platform
         }
 
         /// Returns the warning for an inferred image that cannot be used.

@@ -233,7 +233,7 @@ package struct WorkloadReader {
         images.map {
             Line(
                 name: "oci:\($0.name)", location: "\(name):\($0.line)", isInferred: $0.isInferred,
-                isForClients: true)
+                isForClients: true, platform: $0.platform)
         }
     }
 

@@ -1,5 +1,6 @@
 import FeatureSettings
 import NodeConfig
+import OCI
 import Prefetch
 import Selectors
 import Support
@@ -22,13 +23,13 @@ extension KeepSettings {
         return request
     }
 
-    /// Returns the images that the sources name now.
+    /// Returns the images that the sources name now, each with the platforms that compose files name for it.
     package func images(_ parser: PinPattern, content: any ContentService, warn: (String) -> Void)
-        async throws -> [String]
+        async throws -> [String: [Platform]]
     {
         var request = try await StateFile.onThread { try self.request(parser) }
         try await request.resolveInferredImages(with: content, parser)
         request.warnings.forEach(warn)
-        return request.imageNames.map(\.name)
+        return request.namedPlatforms
     }
 }

@@ -18,6 +18,11 @@ package struct WarmRequest: Sendable {
     /// The places in the sources that may name an image and were skipped, or that clients read differently.
     package private(set) var warnings: [String] = []
 
+    /// The platforms that compose files name, by each of `imageNames`.
+    package var namedPlatforms: [String: [Platform]] {
+        Dictionary(grouping: imageNames, by: \.name).mapValues { $0.compactMap(\.platform) }
+    }
+
     /// The inferred images, which count only after `resolveInferredImages`.
     private var inferred: [SelectorFile.Line] = []
     private let isConfigured: Bool
@@ -122,7 +127,7 @@ package struct WarmRequest: Sendable {
     ) async throws {
         for line in imageNames where try TagSelector(line.name) != nil {
             for image in try await content.images(selectedBy: line, parser, note: note) {
-                try add(image: image, parser)
+                try add(image: image, parser, platform: line.platform)
             }
         }
     }
@@ -156,17 +161,19 @@ package struct WarmRequest: Sendable {
             if let selector = try TagSelector(text) {
                 _ = try parser.reference(selector.repository)
             } else {
-                try add(image: text, parser)
+                try add(image: text, parser, platform: line.platform)
             }
-            imageNames.append(SelectorFile.Line(name: text, location: line.location))
+            imageNames.append(SelectorFile.Line(name: text, location: line.location, platform: line.platform))
         }
     }
 
-    private mutating func add(image text: String, _ parser: PinPattern) throws(CommandFailure) {
+    private mutating func add(image text: String, _ parser: PinPattern, platform: Platform? = nil)
+        throws(CommandFailure)
+    {
         let pattern = try parser.parse("oci:\(text)")
         // Request the name as written, because the node applies its own aliases and rewrites.
         let image = try parser.written(text)
-        images.add(image)
+        images.add(image, platforms: platform.map { [$0] } ?? [])
         pins[image] = pattern
     }
 }

@@ -19,6 +19,9 @@ extension LocalAdministration {
         var request = request
         let content = signed.rollout.namedContent
         request.images += Set(content.images.map { "\($0.repository)@\($0.digest)" }).sorted()
+        for image in content.images {
+            request.add(platforms: image.platforms ?? [], of: "\(image.repository)@\(image.digest)")
+        }
         let files = Set(content.files.map(\.name)).sorted().compactMap { try? ModuleFile(ReferenceName($0)) }
         let whole = Set(files.filter { $0.kind == .zip }.map(\.module))
         request.modules += whole.sorted().map(\.description)

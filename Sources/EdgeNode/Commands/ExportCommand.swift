@@ -89,6 +89,9 @@ struct ExportCommand: AsyncParsableCommand {
             do throws(CommandFailure) {
                 warnings += [try parser.checkClientName(of: line, isStrict: true)].compactMap(\.self)
                 if !line.isInferred { try Self.add(named: line.name, to: &request, parser) }
+                if let platform = line.platform, let image = request.images.last {
+                    request.add(platforms: ["\(platform)"], of: image)
+                }
             } catch { throw line.failure(error) }
         }
         if !noDependencies {
@@ -104,6 +107,7 @@ struct ExportCommand: AsyncParsableCommand {
                 }
             }
             request.images.replaceSubrange(index...index, with: images)
+            for image in images { request.add(platforms: request.namedPlatforms?[name] ?? [], of: image) }
         }
         if output == "-", isatty(STDOUT_FILENO) == 1 {
             throw CommandFailure(

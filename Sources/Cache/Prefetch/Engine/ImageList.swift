@@ -39,6 +39,8 @@ package struct ImageList: Sendable {
     private static let batchSize = 64
 
     private let platforms: [Platform]
+    /// The further platforms of single images, as a compose file names them.
+    private var namedPlatforms: [ImageReference: [Platform]] = [:]
     private let scope: Scope
     private var graphs: [(image: ImageReference, graph: ImageGraph)] = []
     private var origins: [Item: Origin] = [:]
@@ -55,7 +57,11 @@ package struct ImageList: Sendable {
         (self.platforms, self.scope) = (platforms, scope)
     }
 
-    package mutating func add(_ image: ImageReference) { add(.manifest(image), from: nil) }
+    /// - Parameter named: the platforms that the image must have. The list's own are then fetched only if it has them.
+    package mutating func add(_ image: ImageReference, platforms named: [Platform] = []) {
+        if !named.isEmpty { namedPlatforms[image, default: []] += named }
+        add(.manifest(image), from: nil)
+    }
 
     private mutating func add(_ item: Item, from origin: Origin?) {
         guard seen.insert(item).inserted else { return }
@@ -91,7 +97,7 @@ package struct ImageList: Sendable {
         }
         guard !node.isAttachment else { return nil }
         addBatch(of: index)
-        if let missing = manifest.missing(platforms).first {
+        if let missing = manifest.missing(namedPlatforms[image] ?? platforms).first {
             let offered = Set(manifest.manifests.compactMap(\.platform?.description))
                 .subtracting(["unknown/unknown"])
             return
@@ -105,8 +111,10 @@ package struct ImageList: Sendable {
     }
 
     private mutating func addGraph(_ root: Digest, for item: Item) -> Origin? {
-        var graph = ImageGraph([root], platforms: platforms, isLimited: true)
-        guard case .manifest(let image) = item, let node = graph.next() else { return nil }
+        guard case .manifest(let image) = item else { return nil }
+        let wanted = platforms.isEmpty ? [] : platforms + namedPlatforms[image, default: []]
+        var graph = ImageGraph([root], platforms: wanted, isLimited: true)
+        guard let node = graph.next() else { return nil }
         graphs.append((image, graph))
         return (graphs.count - 1, node)
     }

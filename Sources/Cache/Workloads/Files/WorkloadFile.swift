@@ -1,3 +1,4 @@
+import OCI
 import Support
 
 /// The images that a Kubernetes manifest, a compose file, a quadlet or a Dockerfile uses.
@@ -13,6 +14,8 @@ package struct WorkloadFile: Sendable {
         package let line: Int
         /// Whether only its form suggests that the value is an image, because the schema of its field is unknown.
         package var isInferred = false
+        /// The `platform` of a compose service.
+        package var platform: Platform?
     }
 
     /// Another file or directory that names further images.

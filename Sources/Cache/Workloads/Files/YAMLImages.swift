@@ -1,3 +1,5 @@
+import OCI
+
 /// Finds the images in YAML or JSON documents: those of a compose file's services, and those of every pod
 /// specification in Kubernetes objects, including custom resources. `InferredImages` searches the rest.
 struct YAMLImages {
@@ -61,7 +63,10 @@ struct YAMLImages {
             if root["services"] == nil { warn(include, reason) } else { report(include, reason) }
         }
         if kind == nil, let services = root["services"], services.mapping != nil {
-            for (name, service) in services.mergedEntries { add(service: service, named: name, variables) }
+            let all = Dictionary(services.mergedEntries) { first, _ in first }
+            for (name, service) in services.mergedEntries {
+                add(service: service, named: name, among: all, variables)
+            }
             // Extensions take effect through aliases, and a build is not repeated where its image is pulled.
             let entries =
                 services.mergedEntries.flatMap(\.value.mergedEntries)
@@ -117,13 +122,23 @@ struct YAMLImages {
         return true
     }
 
-    private mutating func add(service: YAMLNode, named name: String, _ variables: [String: String]) {
+    private mutating func add(
+        service: YAMLNode, named name: String, among all: [String: YAMLNode], _ variables: [String: String]
+    ) {
         for volume in service[merged: "volumes"]?.sequence ?? []
         where volume[merged: "type"]?.scalar == "image" {
             guard let source = volume[merged: "source"] else { continue }
             add(source, expanding: variables)
         }
+        let platform = Self.value(of: "platform", in: service, among: all).flatMap {
+            readPlatform($0, variables)
+        }
         guard let image = service[merged: "image"] else {
+            if let platform, let inherited = Self.value(of: "image", in: service, among: all),
+                Self.value(of: "build", in: service, among: all) == nil
+            {
+                return add(inherited, expanding: variables, platform: platform)
+            }
             if let file = service[merged: "extends"]?["file"] {
                 report(file, "extends is not followed; \(Self.composeAdvice)")
             } else if let build = service[merged: "build"] {
@@ -139,7 +154,41 @@ struct YAMLImages {
                 return warn(image, "skipped \(expanded), which compose builds")
             }
         }
-        add(image, expanding: variables)
+        add(image, expanding: variables, platform: platform)
+    }
+
+    /// Returns a value of a service, or of the service in the same file that it extends.
+    private static func value(of key: String, in service: YAMLNode, among all: [String: YAMLNode])
+        -> YAMLNode?
+    {
+        var service = service
+        // Services can extend each other in a cycle.
+        for _ in 0..<8 {
+            if let value = service[merged: key] { return value }
+            guard let extends = service[merged: "extends"], extends["file"] == nil,
+                let name = extends.scalar ?? extends["service"]?.scalar, let base = all[name]
+            else { break }
+            service = base
+        }
+        return nil
+    }
+
+    /// Returns nil if the value leaves the choice to the machine that runs the service.
+    private mutating func readPlatform(_ node: YAMLNode, _ variables: [String: String]) -> Platform? {
+        let text: String
+        do throws(Variables.Unset) { text = try Variables.expand((node.scalar ?? "")[...], variables) } catch
+        {
+            warn(node, "skipped a platform that needs \(error.name); set it in the environment or in .env")
+            return nil
+        }
+        if let platform = Platform(parsing: text) { return platform }
+        if !["", "null", "~", "linux"].contains(text) {
+            warn(
+                node,
+                "skipped the platform \(String(text.prefix(80)).debugDescription); write one such as linux/arm64"
+            )
+        }
+        return nil
     }
 
     private mutating func visit(_ node: YAMLNode, isPolicy: Bool = false) {
@@ -161,7 +210,9 @@ struct YAMLImages {
         }
     }
 
-    private mutating func add(_ node: YAMLNode, expanding variables: [String: String]? = nil) {
+    private mutating func add(
+        _ node: YAMLNode, expanding variables: [String: String]? = nil, platform: Platform? = nil
+    ) {
         guard let text = node.scalar, !text.contains("{{") else {
             return report(node, "the image is a template; render it first, as with helm template")
         }
@@ -170,7 +221,7 @@ struct YAMLImages {
         guard !["", "null", "~", "auto"].contains(text) else { return }
         do throws(Variables.Unset) {
             let name = if let variables { try Variables.expand(text[...], variables) } else { text }
-            findings.images.append(WorkloadFile.Image(name: name, line: node.line))
+            findings.images.append(WorkloadFile.Image(name: name, line: node.line, platform: platform))
         } catch { report(node, "\(text) needs \(error.name); set it in the environment or in .env") }
     }
 }

@@ -22,6 +22,8 @@ package actor ImageKeeper {
     private let wallClock: @Sendable () -> Date
     private var plan: KeepPlan
     private var watcher: KubernetesWatcher?
+    /// The platforms that compose files name, by the name of the image.
+    private var namedPlatforms: [String: [Platform]] = [:]
     /// The images of each name whose optional parts have been fetched.
     private var completed: [String: [ImageReference]] = [:]
     /// The stored images whose optional parts are to be fetched next.
@@ -49,10 +51,10 @@ package actor ImageKeeper {
     }
 
     /// Runs until the task is cancelled.
-    /// - Parameter list: returns the images that the configured sources name now.
+    /// - Parameter list: returns the images that the configured sources name now, each with its named platforms.
     package func run(
         _ settings: KeepSettings, prefetcher: Prefetcher, pullSecrets: PullSecrets,
-        list: @escaping @Sendable () async throws -> [String]
+        list: @escaping @Sendable () async throws -> [String: [Platform]]
     ) async {
         plan.apply(settings)
         guard settings.isEnabled else {
@@ -74,7 +76,10 @@ package actor ImageKeeper {
             let cluster = watcher?.state.value
             var listed: [String] = []
             var failure: String?
-            do { listed = try await list() } catch { failure = "\(error)" }
+            do {
+                namedPlatforms = try await list()
+                listed = namedPlatforms.keys.sorted()
+            } catch { failure = "\(error)" }
             let due = plan.begin(listed: listed, failure: failure, cluster: cluster, at: clock.now)
             await update(due, prefetcher, problems: pullSecrets.problems)
             let images = cluster?.images
@@ -176,6 +181,7 @@ package actor ImageKeeper {
     }
 
     private func fetch(_ images: [ImageReference], of name: String, _ prefetcher: Prefetcher) async throws {
+        let prefetcher = including(platformsOf: [name: images], in: prefetcher)
         try await prefetcher.fetch(try await prefetcher.survey(images).missing)
         if let part = try await prefetcher.survey(images).missing.first {
             throw Prefetcher.notStored(part, prefetcher.store)
@@ -187,6 +193,18 @@ package actor ImageKeeper {
         if completed[name] != images { incomplete.update { $0[name] = images } }
     }
 
+    private func including(platformsOf images: [String: [ImageReference]], in prefetcher: Prefetcher)
+        -> Prefetcher
+    {
+        var prefetcher = prefetcher
+        for (name, resolved) in images {
+            for digest in resolved.compactMap(\.digest) {
+                prefetcher.namedPlatforms[digest, default: []] += namedPlatforms[name] ?? []
+            }
+        }
+        return prefetcher
+    }
+
     /// Fetches the attachments and foreign layers of each image once, until the task is cancelled. Images run without
     /// them, so they must not delay `update`.
     private func fetchOptionalParts(_ prefetcher: Prefetcher) async {
@@ -195,6 +213,7 @@ package actor ImageKeeper {
                 plan.names.contains($0.key) && completed[$0.key] != $0.value
             }
             incomplete.update { $0 = [:] }
+            let prefetcher = including(platformsOf: batch, in: prefetcher)
             let unfinished = Set(await prefetcher.fetchAttachments(of: batch.flatMap(\.value)))
             for (name, images) in batch {
                 try? await prefetcher.fetch(try await prefetcher.survey(images).foreign)

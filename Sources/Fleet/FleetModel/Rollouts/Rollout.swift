@@ -12,6 +12,8 @@ package struct Rollout: Codable, Sendable, Equatable {
         package var tag: String?
         package var digest: String
         package var isPrivate: Bool
+        /// The platforms that a compose file names, which sites fetch besides their own. Sorted, and nil if there are none.
+        package var platforms: [String]?
 
         package init(_ repository: Repository, tag: Tag?, digest: Digest, isPrivate: Bool) {
             (self.repository, self.tag, self.digest) = ("\(repository)", tag?.text, "\(digest)")
@@ -29,8 +31,15 @@ package struct Rollout: Codable, Sendable, Equatable {
 
         package var text: String { repository + (tag.map { ":\($0)" } ?? "") + "@\(digest)" }
 
+        package func adding(platforms added: [String]) -> Image {
+            let all = Set(added).union(platforms ?? [])
+            var image = self
+            image.platforms = all.isEmpty ? nil : all.sorted()
+            return image
+        }
+
         private enum CodingKeys: String, CodingKey {
-            case repository, tag, digest
+            case repository, tag, digest, platforms
             case isPrivate = "private"
         }
     }
@@ -101,6 +110,8 @@ package struct Rollout: Codable, Sendable, Equatable {
     }
 
     package static let countLimit = 32
+    /// The most platforms of one image.
+    private static let platformLimit = 16
     package static let (imageLimit, fileLimit) = (1000, 20_000)
 
     package var name: String
@@ -185,6 +196,9 @@ package struct Rollout: Codable, Sendable, Equatable {
         }
         if let image = content.images.first(where: { $0.reference == nil }) {
             return "invalid image \(image.text.prefix(300))"
+        }
+        if let image = content.images.first(where: { $0.platforms?.count ?? 0 > Self.platformLimit }) {
+            return "\(image.text) has more than \(Self.platformLimit) platforms"
         }
         var tags: Set<String> = []
         for image in content.images {

@@ -44,11 +44,15 @@ package struct RolloutDiff: Codable, Sendable, Equatable {
 }
 
 extension RolloutHistory.Revision {
-    /// The digest of each image, the versions of each module, or the value of each option.
+    /// The digest and named platforms of each image, the versions of each module, or the value of each option.
     package func values(of kind: RolloutDiff.Change.Kind) -> [String: String] {
         var pairs: [(String, String)]
         switch kind {
-        case .image: pairs = images.map { ($0.repository + ($0.tag.map { ":\($0)" } ?? ""), $0.digest) }
+        case .image:
+            pairs = images.map { image in
+                let name = image.repository + (image.tag.map { ":\($0)" } ?? "")
+                return (name, ([image.digest] + (image.platforms ?? [])).joined(separator: " "))
+            }
         case .module:
             pairs = modules.map {
                 (String($0.prefix { $0 != "@" }), String($0.drop { $0 != "@" }.dropFirst()))

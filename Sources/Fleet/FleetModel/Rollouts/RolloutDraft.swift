@@ -9,6 +9,8 @@ package struct RolloutDraft: Codable, Sendable, Equatable {
         package var name: String
         /// Where the name was written, for messages.
         package var location: String?
+        /// The platforms that a compose file names for the image.
+        package var platforms: [String]?
 
         package init(name: String, location: String?) { (self.name, self.location) = (name, location) }
     }

@@ -147,7 +147,7 @@ struct NodeReadiness {
     /// A new client's platform must not keep this machine's pods from starting, so the clients' platforms count only
     /// if an image has none of the configured ones.
     private func examine(_ content: Rollout.Content) async throws -> Prefetcher.Survey {
-        var prefetcher = environment.prefetcher
+        var prefetcher = environment.prefetcher.including(platformsOf: content)
         let files = try content.moduleFiles()
         do {
             return try await prefetcher.examine(content.imageReferences, files)

@@ -5,6 +5,7 @@ import Logging
 import OCI
 import PeerExchange
 import Prefetch
+import SiteClients
 import Support
 
 /// Fetches the content of one revision during one attempt: from the neighbors if they have it, in packs from the
@@ -12,6 +13,7 @@ import Support
 struct RevisionFetcher: Sendable {
     let revision: Rollout
     private let environment: FleetEnvironment
+    private let prefetcher: Prefetcher
     private let records: SiteRecords
     private let neighbors: @Sendable () -> [NodeID]
     /// Nil without a parent, and once it has failed to send a pack.
@@ -26,6 +28,7 @@ struct RevisionFetcher: Sendable {
     ) {
         self.revision = revision
         self.environment = environment
+        prefetcher = environment.prefetcher.including(platformsOf: revision.content)
         self.records = records
         self.neighbors = neighbors
         link = environment.packLink
@@ -33,7 +36,6 @@ struct RevisionFetcher: Sendable {
 
     private var rollout: String { revision.name }
     private var content: Rollout.Content { revision.content }
-    private var prefetcher: Prefetcher { environment.prefetcher }
 
     /// The images of the active revision, whose attachments were fetched with it.
     private var installed: Set<ImageReference> {

@@ -23,6 +23,7 @@ struct CheckedResource {
     static func all(in content: Rollout.Content, hostedName: String?, _ prefetcher: Prefetcher) async throws
         -> [CheckedResource]
     {
+        let prefetcher = prefetcher.including(platformsOf: content)
         var all: [CheckedResource] = []
         for image in content.images.compactMap(\.reference) {
             all.append(try await resource(of: image, hostedName: hostedName, prefetcher))
@@ -62,7 +63,7 @@ struct CheckedResource {
         {
             checked.add(target("manifests/\(tag)"), reference)
         }
-        var graph = ImageGraph([root], platforms: prefetcher.platforms, isLimited: true)
+        var graph = ImageGraph([root], platforms: prefetcher.platforms(for: image), isLimited: true)
         while let node = graph.next() {
             guard !node.isAttachment,
                 let link = try await store.peekReference(stored.referenceName(of: node.digest)),

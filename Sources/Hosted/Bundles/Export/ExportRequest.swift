@@ -8,6 +8,8 @@ package struct ExportRequest: Codable, Sendable, Equatable {
     package var modFiles: [String]
     /// The platforms to export from an index. If empty, all cached platforms are exported.
     package var platforms: [String]
+    /// The platforms that compose files name, by the entry of `images`. They must be cached, and are always exported.
+    package var namedPlatforms: [String: [String]]?
     package var includesPrivate: Bool
     /// Whether to silently omit content that is not cached, instead of failing.
     package var isIncomplete: Bool
@@ -32,6 +34,13 @@ package struct ExportRequest: Codable, Sendable, Equatable {
         self.includesPrivate = includesPrivate
         self.isIncomplete = isIncomplete
         self.inventory = inventory
+    }
+
+    package mutating func add(platforms added: [String], of image: String) {
+        guard !added.isEmpty else { return }
+        var all = namedPlatforms ?? [:]
+        all[image] = Set(all[image] ?? []).union(added).sorted()
+        namedPlatforms = all
     }
 }
 

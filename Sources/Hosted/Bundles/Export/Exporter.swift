@@ -67,10 +67,7 @@ package struct Exporter: Sendable {
                 plan.add(reference, location: ExportPlan.ExportStage.proof)
             }
         }
-        let platforms = try request.platforms.map { text throws(CommandFailure) -> Platform in
-            if let platform = Platform(parsing: text) { return platform }
-            throw CommandFailure(.usage, "--platform \(text): expected os/architecture, such as linux/arm64")
-        }
+        let platforms = try request.platforms.map(Self.platform)
         for text in request.images {
             let image: ImageReference
             do {
@@ -81,9 +78,11 @@ package struct Exporter: Sendable {
             } catch {
                 throw CommandFailure(.usage, "\(text): \(error)")
             }
+            let named = try (request.namedPlatforms?[text] ?? []).map(Self.platform)
             let images = ImageExport(
                 store: store, image: image, isKnown: registries.upstream(image.repository.registry) != nil,
-                platforms: platforms, includesPrivate: request.includesPrivate,
+                platforms: platforms.isEmpty ? [] : platforms + named, namedPlatforms: named,
+                includesPrivate: request.includesPrivate,
                 isIncomplete: request.isIncomplete,
                 hosted: hosted?.tables.registry(of: HostedGroup(image.repository)) == nil ? nil : hosted)
             try await images.add(to: &plan)
@@ -186,6 +185,11 @@ package struct Exporter: Sendable {
         }
         (summary.deltas, summary.deltaSavings) = (prepared.count, savings)
         return prepared
+    }
+
+    private static func platform(_ text: String) throws(CommandFailure) -> Platform {
+        if let platform = Platform(parsing: text) { return platform }
+        throw CommandFailure(.usage, "--platform \(text): expected os/architecture, such as linux/arm64")
     }
 
     private static func module(_ text: String) throws(CommandFailure) -> ModuleIdentity {

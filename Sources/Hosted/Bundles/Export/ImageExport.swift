@@ -23,6 +23,8 @@ struct ImageExport: Sendable {
     /// Whether the image's registry is configured on this node.
     let isKnown: Bool
     let platforms: [Platform]
+    /// The platforms that a compose file names. If there are any, the image must have only these.
+    let namedPlatforms: [Platform]
     let includesPrivate: Bool
     let isIncomplete: Bool
     /// Nil unless the image's registry is hosted.
@@ -64,7 +66,7 @@ struct ImageExport: Sendable {
     private func remedy(ofPart: Bool = false) -> String {
         guard isKnown else { return "\(RegistryDirectoryError.unknown(image.repository.registry))" }
         if hosted != nil { return "start the nodes that store it, or push or restore it" }
-        let wanted = platforms.map { "--platform \($0) " }.joined()
+        let wanted = (platforms.isEmpty ? namedPlatforms : platforms).map { "--platform \($0) " }.joined()
         return "edgenode warm \(wanted.isEmpty && ofPart ? "--all-platforms " : wanted)\(image)"
     }
 
@@ -119,14 +121,18 @@ struct ImageExport: Sendable {
         -> [String]
     {
         let platforms = part.node.isAttachment ? [] : platforms
-        var problems = part.manifest.missing(platforms).map { "no manifest for platform \($0)" }
+        let required = part.node.isAttachment || namedPlatforms.isEmpty ? platforms : namedPlatforms
+        let requiredEntries = required.isEmpty ? [] : part.manifest.entries(for: required).map(\.digest)
+        var problems = part.manifest.missing(required).map { "no manifest for platform \($0)" }
         let entries = part.manifest.entries(for: platforms)
         var skipped = 0
         for (index, child) in (entries + blobs).enumerated() {
             let isEntry = index < entries.count
             let isAttestation = isEntry && child.attestedDigest != nil
             guard let link = try await link(child.digest) else {
-                if isEntry, platforms.isEmpty {
+                if isEntry, platforms.isEmpty,
+                    isIncomplete || isAttestation || !requiredEntries.contains(child.digest)
+                {
                     skipped += 1
                     plan.note("\(image): \(label(for: child)) is not cached and is omitted")
                 } else if let location = child.urls.first {
