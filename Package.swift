@@ -280,7 +280,7 @@ let fleet: [Target] = [
             "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "RegistryCore", "DeltaTransfer", "Prefetch", "Workloads",
             "HostedLog", "Replication", "Hosting", "StatusReport", "NodeConfig", "FleetModel", "FleetPlan",
-            "FleetPack", "FleetSite", "Logging", "NIOCore",
+            "FleetPack", "FleetSite", "SiteClients", "Logging", "NIOCore",
             "AutoTLS", "FeatureSettings", "Routing", "Problems",
         ], compact),
     library(

@@ -47,6 +47,8 @@ package struct ProblemReporter: Sendable {
             }, for: source)
     }
 
+    package var latestAlarm: ProblemRegistry.Alarm? { registry.latest.alarms.last }
+
     /// Raises an alarm for something that has happened and is over.
     package func record(_ event: Problem) { log(registry.raiseAlarm(event)) }
 

@@ -13,7 +13,8 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         commandName: "create", abstract: "Create a rollout, or its next revision.",
         discussion: """
             Sources are those of `edgenode warm`. Tags are resolved to digests now, and every site gets the same. If \
-            nothing has changed, no revision is created. A login needs the role deployer.
+            nothing has changed, no revision is created. The command then waits while the head office fetches the \
+            content. A login needs the role deployer.
 
             EXAMPLES
               edgenode rollout create till --from site/till:4.2 --to 'shop-*' --canary shop-oslo
@@ -96,14 +97,23 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         let (request, warnings) = try await readSources(parser, client)
         try strictness.check(warnings)
         var names: Set<String> = []
-        draft.images = request.imageNames.filter { names.insert($0.name).inserted }.map {
-            RolloutDraft.Image(name: $0.name, location: $0.location)
+        let namedPlatforms = request.namedPlatforms
+        draft.images = request.imageNames.filter { names.insert($0.name).inserted }.map { line in
+            let platforms = Set(namedPlatforms[line.name] ?? []).map(\.description).sorted()
+            var image = RolloutDraft.Image(name: line.name, location: line.location)
+            image.platforms = platforms.isEmpty ? nil : platforms
+            return image
         }
         draft.files = try await moduleFiles(request.modules, client)
         var change = try await client.changeRollout(
             dryRun ? RolloutRoutes.plan : RolloutRoutes.create,
             RolloutRequest(name, draft, ifRevision: condition.ifRevision))
         change.notes += warnings
+        if draft.images.contains(where: { $0.platforms != nil }),
+            change.details?.images.contains(where: { $0.platforms != nil }) != true
+        {
+            change.notes.append("the head office ignores platform: in compose files; upgrade it")
+        }
         let fleet = try await client.fleet()
         let sites = fleet.sites.count { site in
             draft.delivery.targets.contains { $0.matches(SiteIdentity(name: site.name, labels: site.labels)) }
@@ -132,6 +142,9 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         if let estimate = change.estimate, !options.json {
             RevisionText.estimate(estimate, sites: sites).forEach(Terminal.show)
         }
+        guard !dryRun else { return }
+        let wait = StockWait(name: name, revision: change.revision, client: client)
+        for warning in await wait.run(from: fleet) { Terminal.printError("warning: \(warning)") }
     }
 
     private func toolchainPlatforms() throws -> [Platform] {

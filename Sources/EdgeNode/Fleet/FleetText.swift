@@ -77,6 +77,9 @@ enum FleetText {
         if let release = status.rollout.tags?.last(where: { $0.revision == status.rollout.revision }) {
             head.append("release tag: \(release.tag)")
         }
+        for stock in status.rollout.stock?.revisions ?? [] where stock.state != .complete {
+            head += [summary(of: stock)] + stock.details.map { "  \($0)" }
+        }
         if status.rollout.name == "edgenode" { head += upgrades(status) }
         let failures = ProblemGroup.failures(of: status.rollout.name, at: status.targets)
         let problems =
@@ -88,6 +91,10 @@ enum FleetText {
             state: { rollout.progress(at: $0).state.rawValue },
             table: { Table.targets($0, of: rollout, in: .text) })
         return head + (problems.isEmpty ? [] : problems + [""]) + table
+    }
+
+    static func summary(of stock: RolloutStock.Revision) -> String {
+        stock.summary + (stock.fetchedBytes.map { " (\(ByteSize.rounded($0)) so far)" } ?? "")
     }
 
     /// Tells apart the complete sites of the rollout that upgrades edgenode.

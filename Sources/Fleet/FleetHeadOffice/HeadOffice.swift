@@ -6,6 +6,7 @@ import HostedLog
 import Hosting
 import NodeConfig
 import OCI
+import Prefetch
 import Replication
 import Support
 import Upstream
@@ -45,6 +46,12 @@ package struct HeadOffice: Sendable {
 
     var hostedRepositories: [Repository] {
         hosting.content.hosted.read { $0.uses.groups.filter { $0.registry != nil } }.compactMap(\.repository)
+    }
+
+    /// Throws unless another node or the bucket has a hosted blob.
+    func locate(blob digest: Digest, in repository: Repository) async throws {
+        guard try await hosting.content.remoteBlob(digest, in: repository) == nil else { return }
+        throw ContentFailure(.notFound, "\(repository)@\(digest) is on no node; push the image again")
     }
 
     /// - Parameter counted: nodes to leave out of the result. A report in progress can renew their holds.

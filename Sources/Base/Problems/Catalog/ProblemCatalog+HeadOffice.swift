@@ -5,6 +5,7 @@ extension ProblemCatalog {
             .siteListUnreadable, .siteValuesConflict, .siteValuesOverLimit, .siteAddedTwice,
             .siteNodesLockedOut, .joinedWithRevokedToken, .siteAuthorityLost, .rolloutDraftsCorrupt,
             .rolloutNotPinned, .rolloutRegistryUnknown, .rolloutRefreshFailed, .rolloutRefreshBlocked,
+            .rolloutContentMissing, .rollbackContentMissing, .rolloutTagDeleted,
             .rolloutRevisionsConflict, .rolloutRevisionLost, .rolloutRemovalLost, .rolloutPromotionLost,
             .nodesRefusedAfterRestore, .nodesReturned, .receiptListsRemovedNodes, .returnedChangesPending,
             .returnedRemovalsPending, .returnedChangesRefused, .rolloutRecovered,
@@ -108,6 +109,31 @@ extension ProblemCode {
             restore its [[registry.hosted]] or [[registry.upstream]] table (edgenode setup writes \
             conf.d/setup.toml), and run edgenode reload
             """)
+
+    package static let rolloutContentMissing = ProblemCode(
+        "rollout_content_missing", .error,
+        summary: "the head office lacks content that it has released",
+        text: "this node lacks {name} of rollout {subject}, revision {revision}, and keeps trying: {reason}",
+        remedy: """
+            fix that cause or push the content again, then repeat edgenode rollout create; edgenode rollout \
+            status {subject:shell} lists all that is missing
+            """)
+
+    package static let rollbackContentMissing = ProblemCode(
+        "rollback_content_missing", .warning,
+        summary: "the head office lacks content that a rollback could restore",
+        text: "this node lacks {name} of rollout {subject}, earlier revision {revision}: {reason}",
+        remedy: """
+            fix that cause or push the content again; until then, a rollback to that revision works only at \
+            sites that still have it
+            """)
+
+    package static let rolloutTagDeleted = ProblemCode(
+        "rollout_tag_deleted", .warning,
+        summary: "a refreshed rollout has a tag that its registry has deleted",
+        text:
+            "the refresh of rollout {subject} keeps earlier digests, because their tags are deleted: {images}",
+        remedy: "push the tags again, or repeat edgenode rollout create with other tags or with digests")
 
     package static let rolloutRefreshFailed = ProblemCode(
         "rollout_refresh_failed", .error,

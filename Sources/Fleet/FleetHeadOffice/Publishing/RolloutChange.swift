@@ -24,6 +24,8 @@ package struct RolloutChange: Codable, Sendable, Equatable {
     /// The revision that was created or, after a dry run, would be.
     package var details: RolloutHistory.Revision?
     package var diff: RolloutDiff?
+    /// The images that keep an earlier digest, because their registries no longer have their tags. Nil if there are none.
+    package var deletedTags: [String]?
     /// Only after a dry run, and only if it could be computed.
     package var estimate: TransferEstimate?
     /// After a rollback at a site: the names of its other nodes that have followed, and of those that have not.
@@ -52,7 +54,8 @@ extension RolloutChange {
         }
         self.init(
             name: next.name, revision: next.revision, changed: same == nil, notes: notes, details: details,
-            diff: RolloutDiff(from: newest, to: details))
+            diff: RolloutDiff(from: newest, to: details),
+            deletedTags: change.deletedTags.isEmpty ? nil : change.deletedTags)
     }
 }
 

@@ -52,7 +52,12 @@ extension RolloutPublisher {
             refreshProblems[name] = Problem(.rolloutRefreshBlocked, subject: name)
             return
         }
-        do { _ = try await publish(name, draft, ChangeContext(author: "refresh")) } catch {
+        do {
+            let change = try await publish(name, draft, ChangeContext(author: "refresh"))
+            refreshProblems[name] = change.deletedTags.map {
+                Problem(.rolloutTagDeleted, subject: name, ["images": $0.abbreviatedList(limit: 5)])
+            }
+        } catch {
             refreshProblems[name] = Problem(.rolloutRefreshFailed, subject: name, ["reason": "\(error)"])
         }
     }

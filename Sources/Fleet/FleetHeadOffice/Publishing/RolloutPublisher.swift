@@ -25,7 +25,6 @@ actor RolloutPublisher {
     let started: (milliseconds: Int64, instant: ContinuousClock.Instant)
     private let site: SiteService
     private let file: StateFile
-    private var deltas = RolloutDeltas()
 
     /// Blocks.
     init(directory: String, site: SiteService, table: Watched<FleetTable>, logger: Logger) {
@@ -117,11 +116,8 @@ actor RolloutPublisher {
         let content = try (change.list ?? plan.existing()).content
         await prefetcher.fetchAttachments(of: content.imageReferences, scope: .rootAttachments)
         refreshed[name] = environment.clock.now
-        refreshProblems[name] = nil
+        if change.deletedTags.isEmpty { refreshProblems[name] = nil }
         try await commit(change, to: name)
-        if let next = change.list, let base = plan.released {
-            deltas.start(next, after: base, environment, logger: logger)
-        }
         return try RolloutChange(change, of: plan, draft: draft, author: context.author, prefetcher)
     }
 
@@ -144,13 +140,15 @@ actor RolloutPublisher {
         guard !draft.delivery.targets.isEmpty, (1...1 << 30).contains(draft.refreshSeconds ?? 1) else {
             throw CommandFailure(.usage, "a rollout needs a target, and a refresh interval must be positive")
         }
-        var notes: [String] = []
-        let content = try await draft.resolve(with: environment.prefetcher, notes: &notes)
+        let held = own(name).map { StockPlan.revisions(of: $0, records[name]) } ?? []
+        var resolver = DraftResolver(environment.prefetcher, after: held)
+        let content = try await resolver.resolve(draft)
         try await context.authorize(content)
         // Sites may have reported a lost list in the meantime.
         let plan = plan(for: name)
         var change = try plan.create(draft, resolvedTo: content, author: context.author)
-        change.notes = notes + change.notes
+        change.notes = resolver.notes + change.notes
+        change.deletedTags = resolver.deletedTags
         return (plan, namingWinners(change, of: plan))
     }
 
@@ -235,8 +233,7 @@ actor RolloutPublisher {
         next[name] = record
         try await file.save(json: next)
         savedRecords.update { [next] in $0 = next }
-        if record == nil { refreshProblems[name] = nil }
-        if record == nil || record?.history.last?.restores != nil { deltas.cancel(name) }
+        if record?.draft.refreshSeconds == nil { refreshProblems[name] = nil }
     }
 
     /// Holds the content of all rollouts again, because the store may have been replaced.
@@ -264,6 +261,4 @@ actor RolloutPublisher {
             return pending.isEmpty ? nil : .seconds(3)
         }
     }
-
-    func cancelDeltas() { deltas.cancelAll() }
 }

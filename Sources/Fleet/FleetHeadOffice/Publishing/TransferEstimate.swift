@@ -5,6 +5,7 @@ import FleetSite
 import OCI
 import Prefetch
 import RegistryCore
+import SiteClients
 import Support
 
 /// The bytes that one site needs for a revision, without manifests, attachments and protocol overhead.
@@ -44,22 +45,21 @@ package struct TransferEstimate: Codable, Sendable, Equatable {
         wanBytes += added
     }
 
-    /// Lists the blobs for this node's platforms, or for all platforms of an image that has none of them.
+    /// Lists the blobs for the prefetcher's platforms and the named ones, or for all platforms of an image that has none of them.
     static func blobs(of content: Rollout.Content, _ prefetcher: Prefetcher, fetching: Bool)
         async throws
         -> [Digest: Blob]
     {
+        let named = prefetcher.including(platformsOf: content)
         var blobs: [Digest: Blob] = [:]
         for image in content.imageReferences {
             guard let digest = image.digest else { continue }
-            var prefetcher = prefetcher
-            _ = try await prefetcher.resolve(image, revalidates: false)
-            let root = try await prefetcher.store.parsedManifest(digest)
-            if root?.missing(prefetcher.platforms) == prefetcher.platforms { prefetcher.platforms = [] }
+            _ = try await named.resolve(image, revalidates: false)
+            let prefetcher = try await named.widened(for: image)
             let survey = try await prefetcher.survey([image])
             if fetching, !survey.missing.isEmpty { try await prefetcher.fetch(survey.missing) }
             let repository = try prefetcher.storedRepository(of: image)
-            var graph = ImageGraph([digest], platforms: prefetcher.platforms, isLimited: true)
+            var graph = ImageGraph([digest], platforms: prefetcher.platforms(for: image), isLimited: true)
             while let node = graph.next() {
                 guard !node.isAttachment,
                     let manifest = try await prefetcher.store.parsedManifest(node.digest)
@@ -70,5 +70,18 @@ package struct TransferEstimate: Codable, Sendable, Equatable {
             }
         }
         return blobs
+    }
+}
+
+extension Prefetcher {
+    /// Returns a prefetcher for all platforms if the image's stored index has none of this one's.
+    func widened(for image: ImageReference) async throws -> Prefetcher {
+        guard let digest = image.digest, let index = try await store.parsedManifest(digest) else {
+            return self
+        }
+        let wanted = platforms(for: image)
+        var widened = self
+        if index.missing(wanted) == wanted { widened.platforms = [] }
+        return widened
     }
 }

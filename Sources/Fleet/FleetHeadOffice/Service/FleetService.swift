@@ -19,6 +19,7 @@ package final class FleetService: Sendable {
     let revocations = Watched(RevocationList?.none)
     let diagnostics = Watched(DiagnosticQueue())
     let publisher: RolloutPublisher
+    let stocker: RolloutStocker
     let replicator: FleetReplicator
     let sessions: PollSessions
     let logger: Logger
@@ -42,6 +43,7 @@ package final class FleetService: Sendable {
         clientListFile = StateFile("\(directory)/client-lists")
         site = SiteService(directory: directory, records: records, table: table, environment, logger: logger)
         publisher = RolloutPublisher(directory: directory, site: site, table: table, logger: logger)
+        stocker = RolloutStocker(publisher, office: office, logger: logger)
         replicator = FleetReplicator(
             directory: directory, publisher: publisher, office: office, logger: logger)
         sessions = PollSessions(site: site, table: table, office: office, replicator: replicator)
@@ -71,6 +73,7 @@ package final class FleetService: Sendable {
         site.configure(environment)
         connect()
         replicator.changeConfiguration()
+        stocker.recheck()
     }
 
     private func connect() {
@@ -99,6 +102,10 @@ package final class FleetService: Sendable {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.site.run(link: link, apply: apply) }
             group.addTask { await self.publisher.restoreHolds() }
+            group.addTask {
+                var cache = FleetPlatformCache()
+                await self.stocker.run(lists: self.library.lists) { cache.platforms(of: self) }
+            }
             group.addTask { await self.everySecond { await self.publisher.promoteCanaries { self.status } } }
             group.addTask {
                 await self.everySecond {
@@ -118,7 +125,6 @@ package final class FleetService: Sendable {
             group.addTask { await self.keepClientListsSaved() }
             group.addTask { await self.sessions.run() }
         }
-        await publisher.cancelDeltas()
     }
 
     private func everySecond(_ body: () async -> Void) async {
@@ -211,10 +217,16 @@ package final class FleetService: Sendable {
         }
         for (index, summary) in status.rollouts.enumerated() {
             status.rollouts[index].tags = publisher.history(of: summary.name)?.releaseTags
+            status.rollouts[index].stock = stocker.stock(of: summary.name)
             guard !summary.promoted else { continue }
             status.rollouts[index].canarySecondsLeft = publisher.canarySecondsLeft(summary.name)
         }
         return status
+    }
+
+    var reportedPlatforms: [SitePlatforms] {
+        let sources = sources
+        return sources.table.platforms(expecting: sources.members, inventory: sources.inventory)
     }
 
     /// Returns the nodes and the client nodes of a site, or nil if this node knows no such site.

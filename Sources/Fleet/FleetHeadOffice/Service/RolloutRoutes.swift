@@ -64,10 +64,12 @@ package struct RolloutRoutes: Sendable {
         return [
             history.handler { try await routes.history(of: $0, for: $1) },
             create.handler { request, caller in
-                try await fleet.replicator.change {
+                let change = try await fleet.replicator.change {
                     try await fleet.publisher.create(
                         request.name, request.argument, routes.context(of: request, caller))
                 }
+                if !change.changed { fleet.stocker.recheck(request.name) }
+                return change
             },
             plan.handler {
                 try await fleet.publisher.preview($0.name, $0.argument, routes.context(of: $0, $1))
@@ -109,9 +111,11 @@ package struct RolloutRoutes: Sendable {
         }
         let isFromAnotherNode = fleet.publisher.own(name) == nil && fleet.site.list(named: name) != nil
         guard isFromAnotherNode, request.expectedRevision == nil else {
-            return try await fleet.replicator.change {
+            var change = try await fleet.replicator.change {
                 try await fleet.publisher.rollBack(name, to: request.argument, context(of: request, caller))
             }
+            change.notes += await fleet.stocker.notes(onContentOf: name)
+            return change
         }
         try caller.admission.demand(.admin, "to roll back only this site", caller.request)
         let result = try await fleet.site.rollBack(name, to: request.argument)

@@ -96,6 +96,7 @@ extension SignedReport {
             shortened.sections?.addCauses(of: report.health.failedPulls)
             if detailLimit == 0, report.sections != nil { shortened.sections = ReportSections() }
             shortened.clientNodes = report.clientNodes
+            shortened.platforms = report.platforms
             shortened.sections?.addTraffic(of: report.health)
             let room = bodyLimit - Self.encode(shortened, key.id, detailLimit).count
             shortened.sections?.addProblems(of: report.health, room: max(room, Self.leastProblemRoom))

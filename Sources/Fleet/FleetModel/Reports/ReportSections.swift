@@ -16,8 +16,8 @@ package struct ReportSections: Sendable, Equatable {
 
     package init() {}
 
-    /// A missing section is unknown, since a report that is too long keeps only those with its problems, its traffic and
-    /// its client nodes.
+    /// A missing section is unknown, since a report that is too long keeps only those with its problems, its traffic, its
+    /// platforms and its client nodes.
     package subscript(tag: Tag) -> [UInt8]? {
         get { blocks[tag] }
         set { blocks[tag] = newValue }

@@ -85,6 +85,8 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         package var wanIsPartial: Bool?
         /// The rest of the canary time, while all canaries are complete.
         package var canarySecondsLeft: Int?
+        /// What this node has of the content. Nil unless it is a head office node of the rollout.
+        package var stock: RolloutStock?
 
         package var complete: Int { states[RolloutProgress.State.complete.rawValue] ?? 0 }
 
@@ -97,6 +99,7 @@ package struct FleetStatus: Codable, Sendable, Equatable {
             var view = self
             view.images = nil
             view.tags = nil
+            view.stock = stock?.hidingContent
             return view
         }
     }

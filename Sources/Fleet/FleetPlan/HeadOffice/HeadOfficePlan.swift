@@ -13,6 +13,8 @@ package struct HeadOfficePlan: Sendable {
         package var isRecordFirst = true
         /// For the operator.
         package var notes: [String] = []
+        /// The images that keep an earlier digest, because their registries no longer have their tags.
+        package var deletedTags: [String] = []
         /// The change of this node that a merge overrides.
         package var conflict: Problem?
     }

@@ -25,6 +25,8 @@ package struct LinkView: Sendable {
     package var lists: [String: UInt64] = [:]
     /// The names that `[keep]` needs.
     package var keptNames: Set<String>?
+    /// The platforms for which the node fetches releases.
+    package var platforms: Set<String> = []
     /// The client nodes that a report would vouch for now.
     package var clientNodes: [NodeID: ClientNodeState] = [:]
     /// Whether other nodes report to this one.

@@ -47,11 +47,13 @@ struct UplinkPlan: Sendable {
     /// The parts of the view whose changes are reported at once.
     private struct Baseline: Sendable {
         let keptNames: Set<String>?
+        let platforms: Set<String>
         let isRelay: Bool
         let clockOffset: Int64
 
         func differs(from view: LinkView) -> Bool {
-            keptNames != view.keptNames || isRelay != view.isRelay || abs(clockOffset - view.clockOffset) > 60
+            keptNames != view.keptNames || !view.platforms.isSubset(of: platforms) || isRelay != view.isRelay
+                || abs(clockOffset - view.clockOffset) > 60
         }
     }
 
@@ -247,7 +249,8 @@ struct UplinkPlan: Sendable {
     private mutating func report(_ context: Context, _ step: inout LinkStep) -> State {
         let view = step.view
         let baseline = Baseline(
-            keptNames: view.keptNames, isRelay: view.isRelay, clockOffset: view.clockOffset)
+            keptNames: view.keptNames, platforms: view.platforms, isRelay: view.isRelay,
+            clockOffset: view.clockOffset)
         lastReport = (step.now, baseline)
         isReportRequested = false
         let request = namesInUse.request(in: session, lacksProfileHash: context.lacksProfileHash, step)

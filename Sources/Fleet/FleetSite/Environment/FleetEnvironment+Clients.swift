@@ -13,6 +13,11 @@ extension FleetEnvironment {
             resources: (try? installed.active.content.resources(prefetcher)) ?? [:], prefetcher)
     }
 
+    /// The platforms for which this node fetches any release: its own or the configured ones, and those of its clients.
+    package var sitePlatforms: SitePlatforms {
+        SitePlatforms(site, (settings.platforms + node.clients.allAddedPlatforms).map(\.description))
+    }
+
     /// Returns the platforms that the clients of a release add to those of the configuration.
     func addedPlatforms(for content: Rollout.Content, of rollout: String) -> [Platform] {
         guard let resources = try? content.resources(prefetcher), !resources.isEmpty else { return [] }

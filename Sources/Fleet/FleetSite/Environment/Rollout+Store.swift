@@ -7,7 +7,7 @@ import Support
 extension Rollout.Content {
     package var imageReferences: [ImageReference] { images.compactMap(\.reference) }
 
-    func moduleFiles() throws -> [(file: ModuleFile, size: Int64)] {
+    package func moduleFiles() throws -> [(file: ModuleFile, size: Int64)] {
         try files.map { entry in
             guard let file = ModuleFile(try ReferenceName(entry.name)) else {
                 throw ContentFailure(.invalid, "\(entry.name) is not a module's file")

@@ -109,6 +109,7 @@ struct LinkDriver {
         view.clientNodes = reporter.voucher.nodes
         view.lists = reporter.library.lists.value.mapValues(\.rollout.serial)
         view.keptNames = current.node.keeper.namesInUse.value
+        if !current.isClientNode { view.platforms = current.sitePlatforms.platforms }
         view.clockOffset = current.clock.offset
         view.neighborPolls = reporter.neighborhood.polls
         return view

@@ -78,6 +78,7 @@ final class Reporter: Sendable {
     ) -> SignedReport {
         var report = compose(health: health, namesInUse: namesInUse, lacksProfileHash: lacksProfileHash)
         report.clientNodes = clientNodes
+        report.platforms = environment.value.sitePlatforms.platforms.sorted()
         // An entry shows a present success, so an idle site sends no more bytes for it.
         report.lastRuns = lastRuns.filter { report.rollouts[$0.key]?.progress.run?.state != .succeeded }
         return SignedReport(report, key: key)

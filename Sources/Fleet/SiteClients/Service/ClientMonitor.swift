@@ -42,6 +42,8 @@ package final class ClientMonitor: Sendable {
     private let audience: Mutex<ReleaseAudience>
     /// By rollout: the platforms of clients that its revision lacks, each with the reason.
     private let omittedPlatforms = Mutex<[String: [String: String]]>([:])
+    /// As of the last review.
+    private let knownPlatforms = Mutex<[Platform]>([])
     private let neighborPlatforms = Mutex<[String: [String]]>([:])
     private let key: String
     private let file: StateFile
@@ -199,6 +201,9 @@ package final class ClientMonitor: Sendable {
             .compactMap { Platform(parsing: $0) }
     }
 
+    /// The `addedPlatforms` of all releases, including those that are not active yet. They may repeat.
+    package var allAddedPlatforms: [Platform] { knownPlatforms.withLock { $0 } }
+
     /// Records why a rollout is complete without some of the `addedPlatforms`.
     package func setOmittedPlatforms(_ reasons: [String: String], of rollout: String) {
         omittedPlatforms.withLock { $0[rollout] = reasons.isEmpty ? nil : reasons }
@@ -255,6 +260,7 @@ package final class ClientMonitor: Sendable {
         var saved = table.withLock { $0.stored }
         var savedAt = ContinuousClock.now
         var last = conditions
+        knownPlatforms.withLock { [last] in $0 = last.platforms.values.flatMap(\.self) }
         var isFailing = false
         func save(isDue: Bool) async {
             let stored = table.withLock { $0.stored }
@@ -273,6 +279,7 @@ package final class ClientMonitor: Sendable {
             if isActive.load(ordering: .relaxed) { try? await StateFile.onThread { self.readAddresses() } }
             update { $0.review(at: now) }
             let current = conditions
+            knownPlatforms.withLock { $0 = current.platforms.values.flatMap(\.self) }
             if exchange(&last, with: current) != current { recheck() }
             await save(isDue: .now - savedAt >= Self.saveInterval)
         }

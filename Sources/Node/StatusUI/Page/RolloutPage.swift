@@ -33,7 +33,7 @@ struct RolloutPage {
                 ProblemList(groups: failures, sitesLink: link).section("Failures", id: "failures", order),
                 ProblemList(groups: pulls, sitesLink: link)
                     .section("Failed pulls at its sites", id: "pulls", order),
-                cards, actions.section,
+                missingContent, cards, actions.section,
                 Markup.section("Canaries", canaries.html(order, pageSize: Self.fewSites)),
                 list, newestContent, revisions,
             ].joined()
@@ -52,8 +52,9 @@ struct RolloutPage {
                 + (released.map { "; the others get revision \(rollout.label(ofRevision: $0.revision))" }
                     ?? "")
         let failed = rollout.states[RolloutProgress.State.failed.rawValue] ?? 0
-        let tone: Table.Tone =
-            failed > 0 ? .bad : rollout.sites > 0 && rollout.complete == rollout.sites ? .good : .busy
+        let stock = rollout.stock?.revisions.first?.state ?? .complete
+        let isComplete = rollout.sites > 0 && rollout.complete == rollout.sites && stock == .complete
+        let tone: Table.Tone = failed > 0 || stock == .incomplete ? .bad : isComplete ? .good : .busy
         let failures = "It failed at \(Markup.link(link + "&state=failed", pluralize(failed, "site")))."
         let lines = [
             failed > 0 ? failures : nil, trial,
@@ -74,6 +75,16 @@ struct RolloutPage {
         return newest?.canarySeconds.map {
             "The canary time of \(Markup.duration($0)) starts when all canaries are complete and online."
         }
+    }
+
+    private var missingContent: String {
+        let unfinished = rollout.stock?.revisions.filter { $0.state != .complete } ?? []
+        let paragraphs = unfinished.map { stock in
+            let sentence = stock.summary.prefix(1).uppercased() + stock.summary.dropFirst()
+            let items = stock.details.map { "<li>\(Markup.escaped($0))</li>" }.joined()
+            return "<p>\(Markup.escaped(sentence)).</p>" + (items.isEmpty ? "" : "<ul>\(items)</ul>")
+        }
+        return Markup.section("Content at the head office", paragraphs.joined())
     }
 
     private var cards: String {
