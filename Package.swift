@@ -265,9 +265,11 @@ let fleet: [Target] = [
             "Problems", "PullThrough", "AsyncHTTPClient", "Logging", "NIOCore", "NIOSSL",
         ], compact),
     library(
+        "FleetRelay", ["Support", "Upstream", "Gossip", "PeerExchange", "FleetModel", "NIOCore"], compact),
+    library(
         "FleetSite",
         [
-            "SiteClients",
+            "SiteClients", "FleetRelay",
             "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "Routing", "DeltaTransfer", "Prefetch", "Workloads",
             "NodeConfig", "NodeEnvironment", "FleetModel", "FleetPlan", "FleetPack", "Logging", "NIOCore",
@@ -276,7 +278,7 @@ let fleet: [Target] = [
     library(
         "FleetHeadOffice",
         [
-            "OperatorAPI",
+            "OperatorAPI", "FleetRelay", "Bandwidth",
             "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "RegistryCore", "DeltaTransfer", "Prefetch", "Workloads",
             "HostedLog", "Replication", "Hosting", "StatusReport", "NodeConfig", "FleetModel", "FleetPlan",
@@ -287,7 +289,7 @@ let fleet: [Target] = [
         "FleetSiteJoin",
         [
             "Support", "Bandwidth", "Certificates", "Upstream", "Gossip", "Access", "AutoTLS", "FleetModel",
-            "FleetPlan", "HTTPFront", "NodeConfig", "OCI",
+            "FleetPlan", "FleetRelay", "HTTPFront", "NodeConfig", "OCI",
             "NodeEnvironment", "NodeCluster", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
             "Problems",
         ], compact),

@@ -73,7 +73,7 @@ struct SiteLayerTests {
     }
 
     @Test(arguments: [
-        ("upstream.parent = \"https://a.test\"", "upstream.parent is not the site's head office"),
+        ("upstream.parent = \"http://hq.test:443\"", "pulls lack the site's login"),
         ("upstream.parent_token_file = \"/own\"", "upstream.parent_token_file replaces"),
         ("fleet.report = false", "fleet.report = false"),
         ("registry.public = false", "blocks the head office's registry site"),

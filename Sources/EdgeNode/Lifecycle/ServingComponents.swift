@@ -306,6 +306,8 @@ struct ServingComponents: Sendable {
             routes = PublicRoutes.closingOthers(routes, access: access)
         }
         routes = RefusalObserver.observing(routes, fleet.service)
+        // It applies the gates itself: to the request that it opens, or to the caller whose request it passes on.
+        routes.append(RelayResponder.route(fleet.service, among: routes))
         // A browser's cookie becomes its login before the gate looks for one.
         let hasSignOn = configuration.access.identity.providers.contains { $0.clientID != nil }
         for index in pages.indices where hasSignOn && !["/healthz", "/readyz"].contains(pages[index].path) {

@@ -147,12 +147,13 @@ package final class SiteService: Sendable {
     var awaitsReleasedTags: Bool {
         if records.initialRollouts.value?.isEmpty == true { return false }
         // This is read first, because a report stores its lists before it counts as attempted.
-        let attempted = Set(reporter.link.status.value.contacts.keys)
+        let link = reporter.link.status.value
+        let attempted = Set(link.contacts.keys)
         let (initial, lists, current) = (
             records.initialRollouts.value, library.lists.value, environment.value
         )
         var isReporting: Bool {
-            Uplink.all(in: current).contains { uplink in
+            (Uplink.all(in: current) + link.uplinks).contains { uplink in
                 guard !attempted.contains(uplink) else { return false }
                 guard case .member(let member) = uplink else { return !current.settings.trustedKeys.isEmpty }
                 return !current.settings.trustedKeys.isEmpty || current.trusts(member)
@@ -210,7 +211,23 @@ package final class SiteService: Sendable {
         let outages = reporter.link.status.value.contacts.compactMap { uplink, contact in
             uplink.upstream.map { ($0.name, contact.outage) }
         }
-        return Dictionary(outages) { $1 }
+        return Dictionary(outages) { $0 ?? $1 }
+    }
+
+    // MARK: sealed requests of other sites
+
+    /// The parents with a URL. Those that this node's last report has failed to reach come last.
+    package var parentsByReachability: [Upstream] {
+        let outages = parentOutages.compactMapValues(\.self)
+        let parents = environment.value.parents
+        return parents.filter { outages[$0.name] == nil } + parents.filter { outages[$0.name] != nil }
+    }
+
+    /// Prepares this node for the downloads of a site whose request it has passed on.
+    package func noteRelayedRequest() {
+        guard !reporter.hasRelayed.exchange(true, ordering: .relaxed) else { return }
+        environment.value.node.deltas.expectRequests()
+        reporter.link.wake()
     }
 
     // MARK: bundles

@@ -2,6 +2,7 @@ import AsyncHTTPClient
 import Bandwidth
 import Certificates
 import FleetModel
+import FleetRelay
 import Glibc
 import Gossip
 import Logging
@@ -13,7 +14,8 @@ import NodeEnvironment
 import Support
 import Upstream
 
-/// Sends a node's enrollment requests to the head office, with the node's proxies and CAs.
+/// Sends a node's enrollment requests to the head office, with the node's proxies and CAs. Behind a regional parent, it
+/// seals them and tries that parent first.
 package struct HeadOfficeClient: Sendable {
     /// The head office has denied the request, so a retry does not help.
     package struct Refusal: Error, CustomStringConvertible {
@@ -221,17 +223,11 @@ package struct HeadOfficeClient: Sendable {
             throw CommandFailure(
                 .badData, "\(url.origin) does not use TLS; run edgenode tls init at the head office")
         }
-        let client = try await StateFile.onThread {
-            try HTTPUpstreamClient(
-                settings, group: MultiThreadedEventLoopGroup.singleton,
-                logger: Logger(label: "site") { _ in SwiftLogNoOpLogHandler() })
-        }
-        defer { Task { try? await client.shutdown() } }
         var request = UpstreamRequest(
             url, limit: Int64(Self.sizeLimit), method: method, authorization: authorization)
         request.timeout = Self.timeout
         do {
-            return try JSONCoding.decode(Reply.self, from: try await client.get(request).body.whole())
+            return try JSONCoding.decode(Reply.self, from: try await response(to: request))
         } catch UpstreamFailure.refused(let response) {
             let reason = TerminalText.line(response.words)
             guard response.status < 500, response.status != 429 else {
@@ -243,6 +239,59 @@ package struct HeadOfficeClient: Sendable {
         } catch {
             throw Self.unreachable(url, "\(error)")
         }
+    }
+
+    private func response(to request: UpstreamRequest) async throws -> [UInt8] {
+        if let bytes = try await sealedResponse(to: request) { return bytes }
+        return try await Self.withClient(settings) { try await $0.get(request).body.whole() }
+    }
+
+    /// Returns nil unless a regional parent has brought the head office's response.
+    private func sealedResponse(to request: UpstreamRequest) async throws -> [UInt8]? {
+        // The login of a join in progress may be for another head office.
+        guard let enrollment = configuration.sealingEnrollment,
+            request.authorization == .explicit(.bearer(token: enrollment.login))
+        else { return nil }
+        let link = SealedLink(login: enrollment.login, profile: enrollment.profile)
+        for case .url(let parent) in configuration.mode.parents {
+            var relayed = request
+            relayed.url = parent.base.appending(SiteProfile.path)
+            do {
+                let settings = try await StateFile.onThread { try self.settings(for: parent) }
+                return try await Self.withClient(settings) { [relayed] in
+                    try await link.send(relayed, through: parent, over: $0).whole()
+                }
+            } catch UpstreamFailure.refused(let response) {
+                throw UpstreamFailure.refused(response)
+            } catch {
+                try Task.checkCancellation()
+            }
+        }
+        return nil
+    }
+
+    /// Blocks.
+    private func settings(for parent: Upstream) throws -> HTTPUpstreamClient.Configuration {
+        var settings = settings
+        settings.credentials = try NodeSecrets.parentCredentials(for: configuration)
+        guard settings.credentials.credential(for: parent.base) != nil else { return settings }
+        // As in `HeadOfficeRoute`, the head office's proxy and CA must not get the node's login for the parent.
+        let own = configuration.upstream.forOwnSources
+        settings.proxies = try NodeSecrets.proxies(own)
+        settings.certificateAuthorities = own.caFiles + configuration.tlsDirectory.authorityFiles
+        return settings
+    }
+
+    private static func withClient(
+        _ settings: HTTPUpstreamClient.Configuration, _ body: (HTTPUpstreamClient) async throws -> [UInt8]
+    ) async throws -> [UInt8] {
+        let client = try await StateFile.onThread {
+            try HTTPUpstreamClient(
+                settings, group: MultiThreadedEventLoopGroup.singleton,
+                logger: Logger(label: "site") { _ in SwiftLogNoOpLogHandler() })
+        }
+        defer { Task { try? await client.shutdown() } }
+        return try await body(client)
     }
 
     private static func unreachable(_ url: UpstreamURL, _ reason: String) -> CommandFailure {

@@ -10,6 +10,20 @@ extension NodeConfiguration {
         upstream.parents.map { Upstream(base: $0, probe: "/healthz", trafficSource: .parent) }
     }
 
+    /// The node's enrollment if its parents do not get the site's login, as behind a regional parent. The node then seals
+    /// its requests to the head office.
+    package var sealingEnrollment: SiteEnrollment? {
+        let usesSiteLogin = mode.parents.contains { if case .enrollment = $0 { true } else { false } }
+        return usesSiteLogin ? nil : enrollment
+    }
+
+    /// The URLs of an enrolled node's head office that are not among its parents.
+    package var directRoutes: [Upstream] {
+        let urls = (enrollment?.parents ?? []).compactMap { try? UpstreamURL(parsing: $0) }
+        return urls.filter { url in !upstream.parents.contains { $0.origin == url.origin } }
+            .map { Upstream(base: $0) }
+    }
+
     /// The upstreams for modules: the configured ones, followed by the parents as if after a comma in
     /// GOPROXY. Parents replace the default public proxy, because earlier releases installed a configuration
     /// that lists it.

@@ -135,7 +135,11 @@ struct SiteLayer {
             caFiles = upstream.caFiles.filter { $0 != files.authority } + [files.authority]
         }
         if !upstream.parents.allSatisfy({ origins.contains($0.origin) }) {
-            conflicts.append(Problem(.siteParentReplaced))
+            // A URL with another host or port is that of a regional parent.
+            let namesHeadOffice = upstream.parents.contains { parent in
+                origins.contains { $0.host == parent.origin.host && $0.port == parent.origin.port }
+            }
+            if namesHeadOffice { conflicts.append(Problem(.siteParentReplaced)) }
         } else if upstream.parentTokenFile != nil {
             conflicts.append(Problem(.siteLoginReplaced, subject: "upstream.parent_token_file"))
         } else if upstream.parentUser != nil {

@@ -3,6 +3,7 @@ extension ProblemCatalog {
         title: "What the head office observes",
         codes: [
             .nodeOffline, .nodeCloned, .siteRenamed, .clockAhead, .clockBehind, .timeZoneDiffers,
+            .nodeIndirect,
             .nodeSuspended, .nodeRefused, .siteRolledBack, .problemsOmitted, .alarmsOmitted, .olderNodeAlarm,
             .clientNodesUnknown, .clientNodeCloned,
         ])
@@ -20,6 +21,18 @@ extension ProblemCode {
             --node {key:shell}, or site remove with the same arguments if no machine replaces it
             """,
         isPublic: true)
+
+    package static let nodeIndirect = ProblemCode(
+        "node_indirect", .warning,
+        summary: "an enrolled node reports only through other nodes",
+        text: """
+            node {subject} reports only through other nodes, so changes of its labels, time zone and settings \
+            do not reach it
+            """,
+        remedy: """
+            behind a regional parent, upgrade edgenode on the parent and on the node; \
+            otherwise check the node's connection to the head office
+            """)
 
     package static let nodeCloned = ProblemCode(
         "node_cloned", .error,

@@ -52,8 +52,9 @@ extension ProblemCode {
 
     package static let siteParentReplaced = ProblemCode(
         "site_parent_replaced", .warning,
-        summary: "the node's parent is not its head office",
-        text: "upstream.parent is not the site's head office, so the site's login is not used",
+        summary: "the node pulls from its head office without the site's login",
+        text:
+            "upstream.parent differs from the URLs of the site's head office, so pulls lack the site's login",
         remedy: "remove that setting, then reload the node")
 
     package static let siteLoginReplaced = ProblemCode(

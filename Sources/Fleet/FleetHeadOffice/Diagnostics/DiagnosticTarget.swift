@@ -31,8 +31,8 @@ struct DiagnosticTarget: Sendable {
         guard !site.contains(where: \.isConnected) else { return nil }
         return result(
             .indirect,
-            "it reports through another node, such as a regional parent, which cannot pass the request on; "
-                + "connect one node of the site to the head office")
+            "it reports through another node that cannot pass the request on; behind a regional parent, upgrade the "
+                + "parent and the node, and otherwise connect one node of the site to the head office")
     }
 
     private func obstacleToClientNode(among site: [DiagnosticTarget]) -> SiteDiagnosis.Node {

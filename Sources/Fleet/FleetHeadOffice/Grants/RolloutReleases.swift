@@ -23,7 +23,7 @@ struct RolloutReleases: Sendable {
         /// Lacks the modules of a revision that is not pinned, whose visibility is not recorded.
         let resources: RolloutResources
         private let delivery: Rollout.Delivery
-        private let isForCanaries: Bool
+        let isForCanaries: Bool
 
         /// - Parameter content: nil if only the entry in the history is known.
         init(_ entry: RolloutHistory.Revision, _ content: Rollout.Content?, _ prefetcher: Prefetcher) {

@@ -16,6 +16,7 @@ package final class FleetService: Sendable {
     let candidateList = Watched(CandidateList())
     /// The addresses from which nodes without a login have recently sent accepted reports.
     let reportingAddresses = Watched(ExpiringCache<String, Bool>(limit: FleetTable.nodeLimit))
+    let regionalParents = Watched(RegionalParents())
     let revocations = Watched(RevocationList?.none)
     let diagnostics = Watched(DiagnosticQueue())
     let publisher: RolloutPublisher
@@ -77,7 +78,7 @@ package final class FleetService: Sendable {
     }
 
     private func connect() {
-        RolloutGrants.connect(library, publisher.savedRecords, to: site.environment)
+        RolloutGrants.connect(library, publisher.savedRecords, regionalParents, to: site.environment)
         office.value.enrollment.connect(replicator)
         office.value.inventory.recovery.isUnrestricted.update { $0 = environment.settings.trustsReturns }
     }

@@ -1,6 +1,7 @@
 import Access
 import DeltaTransfer
 import FleetPack
+import FleetPlan
 import FleetSite
 import HTTPFront
 import NIOCore
@@ -9,6 +10,7 @@ import Support
 /// Serves `/api/v1/fleet/pack`, where a site gets what it lacks of a revision (Sources/Fleet/pack-format.md).
 package struct PackResponder: Responder {
     package static let path = PackRequest.path
+    private static let listTimeout = Duration.seconds(2)
 
     private let fleet: FleetService
     private let sender: PackSender
@@ -48,6 +50,12 @@ package struct PackResponder: Responder {
         }
         let asked = try PackRequest(parsing: bytes)
         let isKnown = await sync.hasLogin(request) || environment.access.site(of: request) != nil
+        // A regional parent and its sites get a new list from the head office at the same time.
+        if !Uplink.all(in: environment).isEmpty {
+            _ = try await fleet.library.lists.wait(within: Self.listTimeout, clock: fleet.clock.monotonic) {
+                $0[asked.rollout].map { PackSender.hasList(for: asked, in: $0.rollout) } ?? false
+            }
+        }
         let response = fleet.site.list(named: asked.rollout).flatMap {
             sender.response(
                 to: asked, of: $0.rollout, caller: request,

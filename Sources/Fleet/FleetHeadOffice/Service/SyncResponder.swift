@@ -141,6 +141,7 @@ package struct SyncResponder: Responder {
                 "this node lists \(FleetTable.nodeLimit) nodes; remove retired ones with edgenode fleet forget"
             )
         }
+        if let record { noteParent(of: signed, at: record.name, request, latest: row?.signed ?? signed) }
         // A site's guests share its address, so a node that has a login does not vouch for the address.
         if !isLoggedIn, environment.access.site(of: request) == nil {
             fleet.reportingAddresses.update {
@@ -178,6 +179,18 @@ package struct SyncResponder: Responder {
         }
         reply.time = environment.clock.undisputedTime
         return Self.binary(reply.encoded)
+    }
+
+    /// Records the enrolled site through which a report has come, in a sealed request or forwarded with its login.
+    private func noteParent(
+        of signed: SignedReport, at site: String, _ request: Request, latest: SignedReport
+    ) {
+        let sender = RelayResponder.deliveringSite ?? fleet.environment.access.site(of: request)?.site
+        fleet.regionalParents.update {
+            $0.record(
+                signed.report.sequence, of: "\(signed.node)", through: sender == site ? nil : sender,
+                latest: latest.report.sequence)
+        }
     }
 
     /// A regional parent of release 0.3 stops forwarding at the first error, so a fleet with one gets an empty reply.

@@ -70,7 +70,10 @@ package struct SiteSettings: Codable, Sendable {
     {
         var names: [String: [String]] = [:]
         for member in sites.flatMap({ index.members(.site($0.id)) }) {
-            guard let reason = obstacle(of: member, reports[member.node.key])?.detail else { continue }
+            let report = reports[member.node.key]
+            guard let reason = obstacle(of: member, report)?.detail ?? missingRoute(in: report) else {
+                continue
+            }
             names[reason, default: []].append(member.node.name)
         }
         return names.map { "the settings do not apply to \(abridged($1)): \($0)" }.sorted()
@@ -94,6 +97,13 @@ package struct SiteSettings: Codable, Sendable {
             ? (.refused, "the node's own configuration has fleet.accept_settings = false") : nil
     }
 
+    /// Returns why a node does not learn of new settings at present.
+    private static func missingRoute(in report: NodeReport?) -> String? {
+        guard report?.isIndirect == true else { return nil }
+        return
+            "the node reports only through other nodes; behind a regional parent, upgrade the parent and the node"
+    }
+
     /// - Parameter digest: that of the site's settings.
     private static func progress(of report: NodeReport?, to digest: UInt64) -> (
         state: Node.State, detail: String?
@@ -102,7 +112,7 @@ package struct SiteSettings: Codable, Sendable {
         guard let settings = report.settings else {
             return (.unknown, "the node's last report lacks its settings")
         }
-        guard settings.digest == digest else { return (.pending, nil) }
+        guard settings.digest == digest else { return (.pending, missingRoute(in: report)) }
         switch settings.state {
         case .applied: return (.applied, settings.detail)
         case .onTrial: return (.pending, "the node is testing its connection with the new settings")

@@ -13,6 +13,8 @@ package struct SiteProfile: Codable, Sendable, Equatable {
     }
 
     package static let path = "/api/v1/sites/self"
+    /// Where a node that has a regional parent sends its sealed requests, among them that for its profile.
+    package static let relayPath = "/api/v1/fleet/relay"
 
     package var site: SiteRecord
     /// 32 bytes in base64url, from which the site's nodes derive their cluster secret and TLS keys.

@@ -20,8 +20,12 @@ struct NodeObservations {
     }
 
     var problems: [Problem] {
-        [keyProblem?.worded(for: listedNode), clockProblem, timeZoneProblem?.worded(for: joinedNode)]
-            .compactMap(\.self)
+        let timeZone = timeZoneProblem?.worded(for: joinedNode)
+        return [keyProblem?.worded(for: listedNode), clockProblem, timeZone, routeProblem].compactMap(\.self)
+    }
+
+    private var routeProblem: Problem? {
+        record != nil && report.isIndirect ? Problem(.nodeIndirect, subject: node.name) : nil
     }
 
     private var keyProblem: Problem? {

@@ -24,8 +24,7 @@ package struct PackSender: Sendable {
         to request: PackRequest, of rollout: Rollout, caller: Request, as requester: DeltaRequester,
         _ prefetcher: Prefetcher, _ deltas: DeltaService
     ) -> Response? {
-        let lists = [rollout, rollout.releasedRevision].lazy.compactMap { $0.map { PackList($0.content) } }
-        guard let list = lists.first(where: { $0.id == request.listID }) else { return nil }
+        guard let list = Self.list(for: request, in: rollout) else { return nil }
         let entries = FileEntries(
             reader: EntryReader(routes: routes, caller: caller, list: list), prefetcher: prefetcher,
             deltas: deltas, requester: requester,
@@ -48,6 +47,15 @@ package struct PackSender: Sendable {
             NodeHeaders.contentClass: "private",
         ]
         return Response(status: .ok, headers: headers, body: .stream(length: nil, body))
+    }
+
+    package static func hasList(for request: PackRequest, in rollout: Rollout) -> Bool {
+        list(for: request, in: rollout) != nil
+    }
+
+    private static func list(for request: PackRequest, in rollout: Rollout) -> PackList? {
+        let lists = [rollout, rollout.releasedRevision].lazy.compactMap { $0.map { PackList($0.content) } }
+        return lists.first { $0.id == request.listID }
     }
 
     /// Returns nil if the site needs nothing of the image.

@@ -45,7 +45,7 @@ package enum UplinkOperation: Sendable, Equatable {
 
 /// What the plan decides about the content of a report.
 package struct ReportRequest: Sendable, Equatable {
-    /// Whether replies have arrived, and none has had the hash of a profile. Only the head office sends one.
+    /// Whether the node gets no hash of a profile in any reply. Only the head office sends one.
     package let lacksProfileHash: Bool
     let repeatsNames: Bool
     let reportedNames: Set<String>?

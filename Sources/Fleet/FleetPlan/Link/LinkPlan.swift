@@ -53,12 +53,13 @@ package struct LinkPlan: Sendable {
 
     package var status: LinkStatus {
         var status = LinkStatus()
+        status.uplinks = order
         status.settings = trial.report
         status.acceptedReports = acceptedReports
         status.rejections = rejections.byName
         for (uplink, plan) in uplinks {
             status.contacts[uplink] = plan.contact
-            if let parent = uplink.upstream { status.sessions[parent.base.description] = plan.sharedSession }
+            if let name = uplink.sessionName { status.sessions[name] = plan.sharedSession }
         }
         status.problems = order.compactMap { uplinks[$0]?.problem }
         status.problems += [profile.problem, trial.plan.problem].compactMap(\.self)
@@ -136,18 +137,20 @@ package struct LinkPlan: Sendable {
     // MARK: uplinks
 
     private mutating func followUplinks(_ step: inout LinkStep) {
-        for uplink in order where !step.view.uplinks.contains(uplink) {
+        let selected = UplinkSelection.uplinks(in: step.view) { uplinks[$0]?.contact }
+        for uplink in order where !selected.contains(uplink) {
             uplinks[uplink] = nil
             step.add(.close(uplink))
         }
-        order = []
-        for uplink in step.view.uplinks where !order.contains(uplink) {
-            order.append(uplink)
-            guard uplinks[uplink] == nil else { continue }
+        order = selected
+        for uplink in order where uplinks[uplink] == nil {
             uplinks[uplink] = UplinkPlan(uplink)
             step.add(.open(uplink))
         }
-        if isWaitingForTime, order.isEmpty || uplinks.values.contains(where: { $0.contact != nil }) {
+        let hasContact = uplinks.contains { uplink, plan in
+            plan.contact != nil && !(uplink.isSealed && plan.contact == .unsupported)
+        }
+        if isWaitingForTime, order.isEmpty || hasContact {
             isWaitingForTime = false
             step.add(.stopWaitingForTime)
         }
@@ -157,6 +160,8 @@ package struct LinkPlan: Sendable {
         var context = UplinkPlan.Context(
             health: health.latest, savedProfileHash: profile.savedHash,
             lacksProfileHash: hasOwnReply && !profile.hasHadOffer)
+        let sealed = order.filter(\.isSealed)
+        context.lacksSealedRoute = !sealed.isEmpty && !sealed.contains { uplinks[$0]?.profileHash != nil }
         for uplink in order {
             uplinks[uplink]?.advance(context, &step)
             context.earlierReplica = context.earlierReplica ?? uplinks[uplink]?.replicatedConfiguration

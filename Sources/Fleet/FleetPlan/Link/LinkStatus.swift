@@ -8,7 +8,7 @@ package struct LinkStatus: Sendable, Equatable {
         case accepted
         case unreachable(String)
         case refused(String)
-        /// The uplink runs a release that takes no reports.
+        /// The uplink runs a release that takes no reports, or no sealed ones.
         case unsupported
 
         /// Nil if the uplink has responded at all.
@@ -22,9 +22,11 @@ package struct LinkStatus: Sendable, Equatable {
         package let isPolled: Bool
     }
 
+    /// The uplinks in use, in the order of preference.
+    package var uplinks: [Uplink] = []
     /// The uplinks to which a report has been sent, and whose offered lists have been stored.
     package var contacts: [Uplink: Contact] = [:]
-    /// By the parent's URL.
+    /// By `Uplink.sessionName`.
     package var sessions: [String: Session] = [:]
     /// The lists that were offered but not accepted, by name.
     package var rejections: [String: ListRejection] = [:]

@@ -8,6 +8,8 @@ package struct LinkView: Sendable {
     package var isMetered = false
     /// In the order of preference.
     package var uplinks: [Uplink] = []
+    /// The further sealed routes to the head office, for the time in which the one among `uplinks` fails.
+    package var fallbackUplinks: [Uplink] = []
     /// Whether the node has a parent with a URL.
     package var hasParents = false
     /// Whether the node has joined a site, even if its enrollment is corrupt.

@@ -16,7 +16,8 @@ struct ParentNameSchedule: Sendable {
     mutating func advance(announcing: [Uplink], _ step: inout LinkStep) {
         let names = step.view.names
         for parent in names.parents where !polling.contains(parent.upstream) {
-            if announcing.contains(.parent(parent.upstream)), parent.isCurrent, parent.isComplete { continue }
+            let isAnnouncing = announcing.contains { $0.upstream == parent.upstream }
+            if isAnnouncing, parent.isCurrent, parent.isComplete { continue }
             if let last = parent.lastFetch, !step.hasReached(last + Self.pause(for: names)) { continue }
             polling.insert(parent.upstream)
             step.add(.pollNames(parent.upstream))

@@ -7,9 +7,20 @@ package enum Uplink: Hashable, Sendable {
     case member(NodeID)
     /// Another node of the site, which passes this node's reports on while its own uplinks are unreachable.
     case neighbor(NodeID)
-
-    package var isNeighbor: Bool { if case .neighbor = self { true } else { false } }
+    /// The head office, reached with sealed requests through a regional parent or at one of its own URLs.
+    case sealed(Upstream)
 
     /// Nil for a member.
-    package var upstream: Upstream? { if case .parent(let parent) = self { parent } else { nil } }
+    package var upstream: Upstream? {
+        switch self {
+        case .parent(let upstream), .sealed(let upstream): upstream
+        case .member, .neighbor: nil
+        }
+    }
+
+    package var isNeighbor: Bool { if case .neighbor = self { true } else { false } }
+    package var isSealed: Bool { if case .sealed = self { true } else { false } }
+
+    /// The name under which the nodes of a site share a session. Nil for a member.
+    package var sessionName: String? { upstream.map { (isSealed ? "sealed " : "") + $0.base.description } }
 }

@@ -10,6 +10,8 @@ struct UplinkPlan: Sendable {
         let health: HealthSchedule.Measurement?
         let savedProfileHash: [UInt8]?
         let lacksProfileHash: Bool
+        /// Whether the node has sealed routes to its head office, and none of them works.
+        var lacksSealedRoute = false
         /// The configuration of an earlier parent that keeps this node online at its replicas.
         var earlierReplica: UInt64?
     }
@@ -74,6 +76,8 @@ struct UplinkPlan: Sendable {
     /// When the last report was started, and the view at that time.
     private var lastReport: (start: ContinuousClock.Instant, baseline: Baseline)?
     private var isReportRequested = false
+    /// Whether the last report has said that the node has no sealed route.
+    private var hasReportedNoRoute = false
     /// Who keeps the session alive. It lasts during the next report, which names the neighbors too.
     private var keeper: Wait?
     /// Nil if the parent announces no changes of its names.
@@ -253,7 +257,10 @@ struct UplinkPlan: Sendable {
             clockOffset: view.clockOffset)
         lastReport = (step.now, baseline)
         isReportRequested = false
-        let request = namesInUse.request(in: session, lacksProfileHash: context.lacksProfileHash, step)
+        // A sealed report that arrives proves its own route, and one through a neighbor has its own warning.
+        hasReportedNoRoute = !uplink.isSealed && !uplink.isNeighbor && context.lacksSealedRoute
+        let lacksProfileHash = hasReportedNoRoute || (context.lacksProfileHash && !uplink.isSealed)
+        let request = namesInUse.request(in: session, lacksProfileHash: lacksProfileHash, step)
         step.add(.uplink(uplink, .report(request)))
         return .reporting(request)
     }
@@ -345,6 +352,7 @@ struct UplinkPlan: Sendable {
     private func hasUrgentChange(_ context: Context, _ step: inout LinkStep) -> Bool {
         let view = step.view
         if isReportRequested || lastReport?.baseline.differs(from: view) == true { return true }
+        if hasReportedNoRoute, !context.lacksSealedRoute { return true }
         if schedule.hasResult(in: view.entries) { return true }
         if let deadline = clientNodes.deadline(for: view.clientNodes, interval: view.interval, at: step.now),
             step.hasReached(deadline)
@@ -366,8 +374,8 @@ struct UplinkPlan: Sendable {
 
     /// Returns the poll of a neighbor that has had the same reply from this parent.
     private func neighborPoll(in view: LinkView) -> NeighborPoll? {
-        guard let parent = uplink.upstream, let session, session.isRenewable else { return nil }
-        return view.neighborPolls[parent.base.description].flatMap { $0.state == session.state ? $0 : nil }
+        guard let name = uplink.sessionName, let session, session.isRenewable else { return nil }
+        return view.neighborPolls[name].flatMap { $0.state == session.state ? $0 : nil }
     }
 
     /// If an earlier parent passes this node's reports and polls on to this one: the version of their configurations.

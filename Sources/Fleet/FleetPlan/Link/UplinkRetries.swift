@@ -18,6 +18,8 @@ struct UplinkRetries: Sendable {
     func isOutage(_ failure: UplinkFailure, in view: LinkView) -> Bool {
         switch failure {
         case .unreachable: true
+        // A regional parent can go back to a release that passes no sealed requests on.
+        case .unknownPath where uplink.isSealed: false
         // If the uplink is known to take reports, the response is from an ingress in front of it.
         case .unknownPath: hasReplied || (view.isEnrolled && uplink.upstream != nil)
         case .unauthorized, .forbidden, .invalid: false
@@ -49,7 +51,9 @@ struct UplinkRetries: Sendable {
         defer { refusals += 1 }
         if case .unknownPath = failure {
             contact = .unsupported
-            return Backoff(initial: first, maximum: interval * 20).delay(doublings: refusals)
+            // The site lacks its settings until it notices that its regional parent has been upgraded.
+            let longest = interval * (uplink.isSealed ? 4 : 20)
+            return Backoff(initial: first, maximum: longest).delay(doublings: refusals)
         }
         recordRefusal(failure.reason, &step)
         guard case .invalid = failure else { return interval }
@@ -89,6 +93,9 @@ struct UplinkRetries: Sendable {
             problem = Problem(.parentRefusesReports, subject: parent, ["reason": reason])
         case .invalid(let reason):
             problem = Problem(.reportsNotRouted, subject: parent, ["reason": reason])
+        case .unknownPath where uplink.isSealed:
+            // The node reports to the parent itself instead, and the head office shows what that lacks.
+            break
         case .unknownPath(let reason):
             let since = earlier ?? step.now
             unknownSince = since

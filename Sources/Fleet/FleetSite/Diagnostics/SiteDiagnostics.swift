@@ -49,7 +49,7 @@ package final class SiteDiagnostics: Responder {
     package func connect(relay: any DiagnosticRelay) { state.withLock { $0.relay = relay } }
 
     /// Starts to work on the requests in a parent's reply.
-    func take(_ requests: [[UInt8]], from parent: Upstream) {
+    func take(_ requests: [[UInt8]], from uplink: Uplink) {
         guard environment.value.siteKeys != nil || environment.value.isClientNode else { return }
         for request in requests.compactMap({ try? DiagnosticRequest(parsing: $0) }) {
             let isNew = state.withLock {
@@ -59,7 +59,7 @@ package final class SiteDiagnostics: Responder {
             guard isNew else { continue }
             Task {
                 // An empty upload says that this node cannot get the answer.
-                await upload(await findAnswer(to: request) ?? [], for: request, to: parent)
+                await upload(await findAnswer(to: request) ?? [], for: request, to: uplink)
                 state.withLock { _ = $0.deliveries.remove(request.id) }
             }
         }
@@ -170,7 +170,8 @@ package final class SiteDiagnostics: Responder {
     }
 
     /// Retries, because a load balancer may choose a head office node that does not know the request yet.
-    private func upload(_ bytes: [UInt8], for request: DiagnosticRequest, to parent: Upstream) async {
+    private func upload(_ bytes: [UInt8], for request: DiagnosticRequest, to uplink: Uplink) async {
+        guard let parent = uplink.upstream else { return }
         var message = UpstreamRequest(
             Uplink.url(of: parent, path: DiagnosticRequest.path, query: "id=\(request.id)"), limit: 4096)
         message.method = .change(
@@ -179,7 +180,7 @@ package final class SiteDiagnostics: Responder {
         let clock = environment.value.clock
         for attempt in 1...Self.uploadAttempts {
             do {
-                _ = try await environment.value.transport.get(message).body.whole()
+                _ = try await uplink.send(message, environment.value).whole()
                 return
             } catch {
                 logger.debug("failed to upload the answer to a diagnostic request: \(error)")

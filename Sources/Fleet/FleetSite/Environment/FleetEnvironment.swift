@@ -4,6 +4,7 @@ import DeltaTransfer
 import FleetModel
 import FleetPack
 import FleetPlan
+import FleetRelay
 import Gossip
 import HTTPFront
 import NodeConfig
@@ -83,7 +84,7 @@ package struct FleetEnvironment: Sendable {
     package let name: String
     let site: SiteIdentity
     let policy: any PolicyControl
-    let transport: any UpstreamTransport
+    package let transport: any UpstreamTransport
     /// Nil unless the node's first parent has a URL, because the tunnel to a member cannot carry a request body.
     let packLink: PackLink?
     /// The parents that have a URL.
@@ -105,8 +106,12 @@ package struct FleetEnvironment: Sendable {
     let siteKeys: Set<String>?
     /// What the site's other nodes learn of the profile. Nil unless the node has one.
     let sharedProfile: NeighborState.Profile?
-    /// Whether this node logs in to a parent as its site.
-    let usesSiteLogin: Bool
+    /// Nil unless this node is enrolled, and its parents do not get the site's login.
+    let sealedLink: SealedLink?
+    /// The nodes to which sealed requests are sent, in the order of preference.
+    let sealedRoutes: [Upstream]
+    /// Whether the node trusts a signer that is not its head office's. A parent may then have rollouts of its own.
+    let hasOwnSigners: Bool
     /// Saves the registries and modules that `edgenode clients update` gives to this machine's clients.
     package var publishClientSettings: @Sendable () async -> Void = {}
 
@@ -143,9 +148,11 @@ package struct FleetEnvironment: Sendable {
         sharedProfile = record.map { [offeredSettings] in NeighborState.Profile($0, settings: offeredSettings)
         }
         siteKeys = configuration.mode.isEnrolled ? Set(record?.nodes.map(\.key) ?? []) : nil
-        usesSiteLogin = configuration.mode.parents.contains {
-            if case .enrollment = $0 { true } else { false }
-        }
+        let sealing = configuration.sealingEnrollment
+        sealedLink = sealing.map { SealedLink(login: $0.login, profile: $0.profile) }
+        sealedRoutes = sealing == nil ? [] : parents + configuration.directRoutes
+        let signers = configuration.siteProfile?.signers ?? []
+        hasOwnSigners = settings.trustedKeys.contains { !signers.contains("\($0)") }
         let names = configuration.inherited
         // A registry that is listed only for its credentials is not hosted.
         let hosts = names.registries.filter {

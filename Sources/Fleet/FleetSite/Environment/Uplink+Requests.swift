@@ -1,5 +1,6 @@
 import FleetModel
 import FleetPlan
+import FleetRelay
 import Gossip
 import PeerExchange
 import Support
@@ -43,7 +44,8 @@ extension Uplink {
     static let neighborPath = "/api/v1/fleet/neighbor"
     private static let memberLimit = 3
 
-    /// The parents with a URL, and the members that are up and may sign rollouts or are parents.
+    /// The parents with a URL, and the members that are up and may sign rollouts or are parents. Behind a regional parent,
+    /// the first sealed route takes the place of the parents.
     package static func all(in environment: FleetEnvironment) -> [Uplink] {
         guard environment.settings.reports else { return [] }
         let ordered = environment.members.filter {
@@ -53,7 +55,22 @@ extension Uplink {
                 $1.roles.contains(.rollout) ? 0 : 1, "\($1.node)"
             )
         }
-        return environment.parents.map(Uplink.parent) + ordered.prefix(memberLimit).map { .member($0.node) }
+        var uplinks = environment.sealedRoutes.prefix(1).map(Uplink.sealed)
+        if uplinks.isEmpty || environment.hasOwnSigners { uplinks += environment.parents.map(Uplink.parent) }
+        return uplinks + ordered.prefix(memberLimit).map { .member($0.node) }
+    }
+
+    static func fallbacks(in environment: FleetEnvironment) -> [Uplink] {
+        environment.settings.reports ? environment.sealedRoutes.dropFirst().map(Uplink.sealed) : []
+    }
+
+    /// Sends a request whose URL is below that of `upstream`, and returns the body of a successful response.
+    /// - Throws: `UpstreamFailure`, or `SealedLink.NotRelayed`.
+    func send(_ request: UpstreamRequest, _ environment: FleetEnvironment) async throws -> any UpstreamBody {
+        guard case .sealed(let relay) = self else { return try await environment.transport.get(request).body }
+        // A reload has removed the regional parent, and this uplink is about to be closed.
+        guard let link = environment.sealedLink else { throw UpstreamFailure.cancelled }
+        return try await link.send(request, through: relay, over: environment.transport)
     }
 
     static func url(of parent: Upstream, path: String, query: String) -> UpstreamURL {
@@ -74,7 +91,7 @@ extension Uplink {
         if let changes = clients.current?.changes(since: clients.accepted, room: room), !changes.isEmpty {
             query += "&clients=\(Base64URL.encode(changes))"
         }
-        if let neighbors, case .parent = self {
+        if let neighbors, upstream != nil {
             query += "&watch=1" + (neighbors.isEmpty ? "" : "&for=\(PollRequest.text(of: neighbors))")
         }
         let reply = try SyncReply(parsing: try await get(query, limit: 64 << 10, environment))
@@ -97,12 +114,12 @@ extension Uplink {
     }
 
     /// Returns a signed list to a head office that has lost it. The tunnel to a member cannot carry a request body.
-    func upload(_ list: SignedRollout, _ environment: FleetEnvironment) async throws(UpstreamFailure) {
-        guard case .parent(let parent) = self else { return }
+    func upload(_ list: SignedRollout, _ environment: FleetEnvironment) async throws {
+        guard let parent = upstream else { return }
         var request = UpstreamRequest(parent.base.appending(Self.path), limit: 4096)
         request.method = .change(
             UpstreamWriteRequest(.post, contentType: "application/octet-stream", body: .bytes(list.bytes)))
-        _ = try await environment.transport.get(request).body.whole()
+        _ = try await send(request, environment).whole()
     }
 
     package func get(
@@ -111,14 +128,15 @@ extension Uplink {
         async throws -> [UInt8]
     {
         switch self {
-        case .parent(let parent):
+        case .parent(let parent), .sealed(let parent):
             var request = UpstreamRequest(Self.url(of: parent, path: path, query: query), limit: Int64(limit))
             request.timeout = .seconds(20)
-            do throws(UpstreamFailure) {
-                return try await environment.transport.get(request).body.whole()
-            } catch {
-                guard case .refused(let refusal) = error else { throw error }
+            do {
+                return try await send(request, environment).whole()
+            } catch UpstreamFailure.refused(let refusal) {
                 throw Refusal(status: refusal.status, body: refusal.body)
+            } catch let failure as SealedLink.NotRelayed {
+                throw Refusal(status: 404, body: Array(failure.description.utf8))
             }
         case .neighbor(let node):
             return try await Uplink.member(node).get(query, at: Self.neighborPath, limit: limit, environment)

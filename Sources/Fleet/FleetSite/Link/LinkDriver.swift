@@ -96,6 +96,7 @@ struct LinkDriver {
         view.isMetered = current.isMetered
         view.uplinks = Uplink.all(in: current)
         if let neighbor = reporter.neighbors.uplink { view.uplinks.append(neighbor) }
+        view.fallbackUplinks = Uplink.fallbacks(in: current)
         view.hasParents = !current.parents.isEmpty
         view.isEnrolled = current.siteKeys != nil || current.isClientNode
         view.isClientNode = current.isClientNode

@@ -22,6 +22,8 @@ final class Reporter: Sendable {
     let voucher: ClientNodeVoucher
     let environment: Watched<FleetEnvironment>
     let logger: Logger
+    /// Whether this node has passed a sealed request on.
+    let hasRelayed = Atomic(false)
     private let table: Watched<FleetTable>
     private let sequence: Mutex<UInt64>
     private let process = UInt64.random(in: 0...UInt64.max)
@@ -49,7 +51,8 @@ final class Reporter: Sendable {
         self.logger = logger
     }
 
-    var isRelay: Bool { !table.value.rows.isEmpty }
+    /// Whether other sites are behind this node, which then needs the lists of all rollouts.
+    var isRelay: Bool { !table.value.rows.isEmpty || hasRelayed.load(ordering: .relaxed) }
 
     /// Whether an uplink has accepted the last report.
     var isConnected: Bool { link.status.value.contacts.values.contains(.accepted) }
@@ -99,7 +102,7 @@ final class Reporter: Sendable {
         var report = NodeReport(name: current.name, site: current.site, interval: current.settings.interval)
         report.sections = ReportSections()
         report.settings = link.status.value.settings
-        report.isIndirect = current.siteKeys != nil && (!current.usesSiteLogin || lacksProfileHash)
+        report.isIndirect = current.siteKeys != nil && (lacksProfileHash || current.profile == nil)
         report.health = health
         report.namesInUse = namesInUse.map { NamesInUse($0) }
         report.origin = origin(current)
@@ -136,7 +139,7 @@ final class Reporter: Sendable {
     func take(_ reply: SyncReply, from uplink: Uplink) {
         sequence.withLock { $0 = max($0, reply.sequence) }
         synchronizeClock(with: reply.time)
-        if let parent = uplink.upstream { diagnostics.take(reply.diagnostics, from: parent) }
+        diagnostics.take(reply.diagnostics, from: uplink)
     }
 
     func synchronizeClock(with time: Int64?) {

@@ -33,7 +33,9 @@ struct UplinkClient: Sendable {
             }
             return .listsFetched(await fetchLists(offers))
         case .fetchNames:
-            if let parent = uplink.upstream { await host.fetchNames(of: parent, isAnnounced: true) }
+            // Each parent asks its own parent for the names before it answers.
+            let parents = environment.parents.filter { uplink.isSealed || $0 == uplink.upstream }
+            for parent in parents { await host.fetchNames(of: parent, isAnnounced: true) }
             return .namesFetched
         case .poll(let poll):
             let neighbors = nameNeighbors()
@@ -42,7 +44,7 @@ struct UplinkClient: Sendable {
     }
 
     private func nameNeighbors() -> [UInt32] {
-        uplink.upstream.map { reporter.neighborhood.nameListeners(to: $0.base.description) } ?? []
+        uplink.sessionName.map { reporter.neighborhood.nameListeners(to: $0) } ?? []
     }
 
     // MARK: reports
@@ -119,7 +121,10 @@ struct UplinkClient: Sendable {
             guard let list = reporter.library.lists.value[name] else { continue }
             do { try await uplink.upload(list, environment) } catch {
                 reporter.logger.debug("failed to return rollout \(name) to the head office: \(error)")
-                failed[name] = if case .refused(let refusal) = error { refusal.status == 403 } else { false }
+                failed[name] =
+                    if case UpstreamFailure.refused(let refusal) = error { refusal.status == 403 } else {
+                        false
+                    }
             }
         }
         return failed
@@ -192,11 +197,11 @@ struct UplinkClient: Sendable {
         request.longPoll = request.timeout
         var hasHead = false
         do {
-            let response = try await environment.transport.get(request)
-            defer { response.body.cancel() }
+            let response = try await uplink.send(request, environment)
+            defer { response.cancel() }
             hasHead = true
             var body: [UInt8] = []
-            while let part = try await response.body.next() { body += part.readableBytesView }
+            while let part = try await response.next() { body += part.readableBytesView }
             return .answered(try PollResult(parsing: body))
         } catch {
             switch error as? UpstreamFailure {

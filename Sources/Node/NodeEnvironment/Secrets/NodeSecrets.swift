@@ -127,7 +127,7 @@ package struct NodeSecrets: Sendable {
         return .bearer(token: try token(in: file, key: "upstream.parent_token_file"))
     }
 
-    static func parentCredentials(for configuration: NodeConfiguration) throws(CommandFailure)
+    package static func parentCredentials(for configuration: NodeConfiguration) throws(CommandFailure)
         -> UpstreamCredentials
     {
         let login = try parentLogin(configuration)

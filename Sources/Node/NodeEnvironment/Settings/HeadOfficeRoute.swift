@@ -1,3 +1,4 @@
+import FleetModel
 import Logging
 import NIOPosix
 import NodeConfig
@@ -12,6 +13,8 @@ package final class HeadOfficeRoute: UpstreamTransport {
     private let own: HTTPUpstreamClient
     private let headOffice: HTTPUpstreamClient
     private let origins: Set<UpstreamOrigin>
+    /// Where a node behind a regional parent sends its sealed requests while the parent does not pass them on.
+    private let directRelays: [UpstreamURL]
 
     /// Returns the transport for all upstreams, which is `own` unless the node separates them from the head office.
     /// Blocks.
@@ -40,18 +43,28 @@ package final class HeadOfficeRoute: UpstreamTransport {
         }
         let client = try HTTPUpstreamClient(
             settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
-        return HeadOfficeRoute(own: own, headOffice: client, origins: origins)
+        let directRelays = configuration.directRoutes.map { $0.base.appending(SiteProfile.relayPath) }
+        return HeadOfficeRoute(own: own, headOffice: client, origins: origins, directRelays: directRelays)
     }
 
-    private init(own: HTTPUpstreamClient, headOffice: HTTPUpstreamClient, origins: Set<UpstreamOrigin>) {
-        (self.own, self.headOffice, self.origins) = (own, headOffice, origins)
+    private init(
+        own: HTTPUpstreamClient, headOffice: HTTPUpstreamClient, origins: Set<UpstreamOrigin>,
+        directRelays: [UpstreamURL]
+    ) {
+        self.own = own
+        self.headOffice = headOffice
+        self.origins = origins
+        self.directRelays = directRelays
     }
 
     deinit { Task { [headOffice] in try? await headOffice.shutdown() } }
 
     package func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
         // The head office can name the origin of one of the node's own sources as a parent.
-        let isForParent = origins.contains(request.url.origin) && !request.bringsSecret
+        let isSealed = directRelays.contains {
+            $0.origin == request.url.origin && $0.path == request.url.path
+        }
+        let isForParent = (isSealed || origins.contains(request.url.origin)) && !request.bringsSecret
         return try await (isForParent ? headOffice : own).get(request)
     }
 
