@@ -193,7 +193,7 @@ import Testing
         var claimed = try Self.state(1, (.on, Self.good, 2))
         claimed.sequence = 11
         try report([claimed], from: 2, site: "shop-b")
-        #expect(try progress().state == .failed && machines().map(\.movedTo) == ["shop-b"])
+        #expect(try progress().state == .failed && machines().map(\.state) == [.off])
     }
 
     @Test mutating func eachMachineShowsTheReleaseThatItRuns() throws {

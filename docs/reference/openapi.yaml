@@ -1713,7 +1713,6 @@ components:
         version: {type: string, description: The version of edgenode.}
         last_seen_seconds: {type: integer, description: The time since the machine was last known to be on.}
         reports_to: {type: string, description: The node to which a client node has last reported.}
-        moved_to: {type: string, description: Another site that claims to have a later report of a client node that is not on here.}
         active_problems: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: Only for a client node that is on.}
         releases:
           type: object

@@ -180,24 +180,8 @@ package struct FleetTable: Sendable {
         ofSite name: String, for rollouts: [Rollout], expecting members: [Member], inventory: SiteDirectory,
         own: OwnClientNodes?, now: Int64
     ) -> MachineList? {
-        var sites = sites(expecting: members, inventory: inventory, own: own, now: now)
-        guard let site = sites.removeValue(forKey: name) else { return nil }
-        var list = site.machines(for: rollouts.filter { !$0.removed })
-        let absent = site.clientNodes.nodes.filter { $0.presence != .on }
-        guard !absent.isEmpty else { return list }
-        // This is only a remark, because a site must not be able to hide another site's machine or its failure.
-        var latest = Dictionary(absent.map { ($0.state.key, $0.state.sequence) }) { $1 }
-        for (other, reports) in sites {
-            for state in reports.clientNodes.nodes.map(\.state)
-            where state.sequence > latest[state.key] ?? .max {
-                latest[state.key] = state.sequence
-                guard let index = list.machines.firstIndex(where: { $0.key == "\(state.key)" }) else {
-                    continue
-                }
-                list.machines[index].movedTo = other
-            }
-        }
-        return list
+        let site = sites(expecting: members, inventory: inventory, own: own, now: now)[name]
+        return site?.machines(for: rollouts.filter { !$0.removed })
     }
 
     private func sites(

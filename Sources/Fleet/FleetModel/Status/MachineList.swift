@@ -58,8 +58,6 @@ package struct MachineList: Codable, Sendable, Equatable {
         package var lastSeenSeconds: Int?
         /// For a client node: the name of the site's node to which it has last reported.
         package var reportsTo: String?
-        /// For a client node that is not on: another site that claims to have a later report with its key.
-        package var movedTo: String?
         /// By the rollout's name.
         package var releases: [String: Release] = [:]
         /// For a client node that is on. Nil if it has none.

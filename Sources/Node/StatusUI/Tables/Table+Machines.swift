@@ -35,7 +35,6 @@ extension Table.Cell {
             }
         let rank = MachineList.Machine.State.allCases.firstIndex(of: machine.state) ?? 0
         self.init(machine.state.rawValue, tone: tone, number: Int64(rank))
-        notes = machine.movedTo.map { ["now at \($0)"] } ?? []
     }
 
     fileprivate init(release: MachineList.Release?) {
