@@ -63,6 +63,11 @@ struct SiteJoin {
             Terminal.printError(
                 "warning: " + [finding.text, finding.remedy].compactMap(\.self).joined(separator: "; "))
         }
+        if after.sealingEnrollment != nil, !after.directRoutes.isEmpty, let parent = after.parents.first {
+            say(
+                "the node pulls through the regional parent \(parent.name); if that is the head office, remove upstream.parent"
+            )
+        }
         after.warnIfAuthorityDiffers(from: previousAuthority)
 
         if outcome.change == .connection, let running { _ = try await NodeClient(running, in: data).reload() }

@@ -12,7 +12,14 @@ final class NeighborRelay: Sendable {
     init(_ environment: Watched<FleetEnvironment>) { self.environment = environment }
 
     private var link: LinkChannel { environment.value.node.linkChannel }
-    private var uplinks: [Uplink] { Uplink.all(in: environment.value) }
+
+    /// This node's own uplinks, with those that stand in for a sealed route.
+    private var uplinks: [Uplink] {
+        let status = link.status.value
+        let configured = Uplink.all(in: environment.value)
+        guard configured.contains(where: \.isSealed), !status.uplinks.isEmpty else { return configured }
+        return status.uplinks.filter { !$0.isNeighbor && status.contacts[$0] != .unsupported }
+    }
 
     /// This node's own uplinks that accept its reports.
     var workingUplinks: [Uplink] {
