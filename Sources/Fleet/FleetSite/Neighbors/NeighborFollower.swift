@@ -76,12 +76,15 @@ actor NeighborFollower {
 
     private func followLists() async -> Bool {
         guard environment.value.trustsAnySigner else { return true }
+        // A new machine's first reply decides which rollouts ignore their windows, unless no reply can arrive.
+        guard records.initialRollouts.value != nil || exchange.snapshot.value.own.state.isConnected == false
+        else { return true }
         var isDone = true
         for (member, state) in exchange.snapshot.value.neighbors {
             exchange.refresh()
             let names = exchange.snapshot.value.own.state.newerLists(of: state)
             guard !names.isEmpty else { continue }
-            await agent.noteOffers(Set(names))
+            await agent.noteOffers(Set(names.filter { state.rollouts[$0]?.standing != nil }))
             for name in names where !isUntrusted(state.rollouts[name], of: name) {
                 let isFetched = await attempt("the list of rollout \(name)") {
                     try await fetchList(name, from: member.node)
