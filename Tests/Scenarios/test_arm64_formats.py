@@ -93,6 +93,7 @@ SCENARIOS = {
     "site-inventory": ["test_site_inventory.Storage.test_the_fixture_merges_to_the_same_state_in_either_order"],
     "site-receipt": ["test_receipts.Released"],
     "site-reports": ["test_site_reports.ConfiguredByHand.test_a_stored_table_keeps_its_clones"],
+    "site-rollback": ["test_site_agreement.Released"],
     "site-scopes": ["test_site_scope.HeadOffice.test_the_fixture_keeps_its_scopes_after_a_change_by_release_0_4_0"],
     "store-profiles": ["test_survival.Figure.test_the_stored_history_makes_a_node_the_place_for_copies"],
     "tls-grants": ["test_tls_grants.Grants.test_the_released_format_opens"],
