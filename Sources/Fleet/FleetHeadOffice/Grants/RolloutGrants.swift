@@ -44,8 +44,9 @@ final class RolloutGrants: Sendable {
         let scope = inventory.scopes[name] ?? SiteScope()
         var grants = SiteGrants(isLimited: scope.mode.map { $0 == .rollouts })
         grants.patterns = scope.patterns.compactMap(pattern)
-        grants.rollouts = {
-            let sites = [site] + self.sites(behind: site, environment)
+        grants.rollouts = { self.rollouts(for: [site]).map { self.resources(of: $0, environment) } }
+        grants.relayedRollouts = {
+            let sites = self.sites(behind: site, environment)
             return self.rollouts(for: sites).map { self.resources(of: $0, environment) }
         }
         grants.released = { self.released($0, to: site, environment) }

@@ -375,13 +375,19 @@ public final class AccessRules: AccessControl {
         if grants.patterns.contains(where: { $0.matches(resource) }) {
             return siteAuthorizer.rights(of: site, on: resource, rolledOut: .private)
         }
-        guard grants.isLimited == true else {
+        if grants.isLimited != true {
             let rights = siteAuthorizer.rights(of: site, on: resource)
             if rights.includesPrivate { return rights }
             let found = grants.rollouts().compactMap { $0[resource] }
-            if found.isEmpty { return rights }
-            return siteAuthorizer.rights(
-                of: site, on: resource, rolledOut: found.contains(true) ? .private : .public)
+            if found.contains(true) {
+                return siteAuthorizer.rights(of: site, on: resource, rolledOut: .private)
+            }
+            // Whatever its own scope, a regional parent gets only the released private content of the sites behind it.
+            let relayed = grants.relayedRollouts().compactMap { $0[resource] }
+            if found.isEmpty, relayed.isEmpty { return rights }
+            if !relayed.contains(true) {
+                return siteAuthorizer.rights(of: site, on: resource, rolledOut: .public)
+            }
         }
         let released = grants.released(resource)
         var rights = siteAuthorizer.rights(of: site, on: resource, rolledOut: released.grant)

@@ -49,7 +49,7 @@ package struct AccessScope: Sendable {
     }
 
     private func isRolledOut(_ wanted: AccessRule.Grant, where matches: (AccessResource) -> Bool) -> Bool {
-        site.rollouts().joined().contains { resource, isPrivate in
+        (site.rollouts() + site.relayedRollouts()).joined().contains { resource, isPrivate in
             (isPrivate ? AccessRule.Grant.private : .public).includes(wanted) && matches(resource)
         }
     }

@@ -9,7 +9,9 @@ package struct SiteGrants: Sendable {
     package var patterns: [ContentPattern] = []
     /// Returns the content of the rollouts that target the site.
     package var rollouts: @Sendable () -> [RolloutResources] = { [] }
-    /// Returns the part of a repository or module that those rollouts have released to the site.
+    /// Returns the content of the rollouts that target the sites behind this one, if it is a regional parent.
+    package var relayedRollouts: @Sendable () -> [RolloutResources] = { [] }
+    /// Returns the part of a repository or module that all those rollouts have released to these sites.
     package var released: @Sendable (AccessResource) -> ReleasedContent = { _ in ReleasedContent() }
 
     package init(isLimited: Bool? = nil) { self.isLimited = isLimited }
