@@ -94,6 +94,8 @@ package final class HostingService: Sendable {
             names.contains($0.repository)
                 || !active.contains($0.repository) && !recent.contains($0.repository)
         }
+        // Another node may have undone a deletion, and this disk may have the only intact copy of its blobs.
+        await content.bucket?.catchUp()
         try await content.hosted.emptyTrash(all: purges)
         try await content.hosted.deleteUnusedBlobs(linkedUpTo: .max)
         do { try await content.bucket?.collect(purges: purges) } catch {

@@ -121,7 +121,7 @@ package final class HostedBucket: Sendable {
     }
 
     /// Reads the writes of other nodes, unless the bucket is known to be unavailable.
-    func catchUp() async {
+    package func catchUp() async {
         guard remote.failure == nil else { return }
         // A listing that had already begun may lack a write that the caller knows of.
         for _ in 0..<2 {
