@@ -18,6 +18,7 @@ ROUNDS = [
     ["kill", "full", "clock", "cut all", "wipe all"],
 ]
 QUEUE_ROUNDS = [["cut all", "partition", "kill"]]
+PURGE_ROUNDS = [["lose", "purge"], ["lose", "purge", "kill", "clock"], ["lose", "purge", "partition", "cut"]]
 # For each server.
 SOAK_WRITES, SOAK_FAULTS = 5_000, 150
 
@@ -61,3 +62,9 @@ class Queue(BucketHistory):
     def test_queue(self):
         counts = self.run_plan(Plan(SEED, 3, 1, QUEUE_ROUNDS, 2, 5, clients=4, delay=0.03, server="minio", queues=True))
         self.assertGreater(counts["queued"], 0)
+
+
+class Purges(BucketHistory):
+    def test_purges_while_objects_are_lost(self):
+        counts = self.run_plan(Plan(SEED, 3, 1, PURGE_ROUNDS, 3, 5, clients=4, delay=0.03, server="minio"))
+        self.assertEqual(counts["lose"], len(PURGE_ROUNDS))

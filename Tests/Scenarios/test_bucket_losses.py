@@ -167,3 +167,96 @@ class Blobs(BucketScenario):
         self.assertIn("lifecycle rule", node.command("doctor", "--offline", check=False).stdout)
         gateway.hook = lambda request: (403, {}, b"") if "lifecycle" in request.path else None
         self.assertIn("warning the lifecycle rules were not checked", doctor(node))
+
+
+class Purges(BucketScenario):
+    def has_layer(self, image):
+        return self.s3.get(self.blob_key(image.layer_digest)) == image.layer
+
+    def assert_restored(self, *images):
+        """A node with an empty disk can serve only what the bucket has."""
+        self.assert_pullable(self.office(), *images)
+
+    def test_a_purge_keeps_the_last_copy_of_a_shared_layer(self):
+        node = self.office(NO_POLL)
+        kept = self.push(node, "kept", large("kept"))
+        deleted = self.push(node, "deleted", Image("deleted", kept.layer))
+        self.expect(self.remove(node, deleted), 202)
+        self.s3.delete(self.blob_key(kept.layer_digest))
+        node.command("gc", "--purge")
+        self.assertIsNone(self.s3.get(self.blob_key(deleted.digest)))
+        self.assert_pullable(node, kept)
+        node.command("verify", check=False)
+        self.assert_restored(kept)
+
+    def test_a_purge_keeps_the_last_copy_of_an_image_that_another_node_has_restored(self):
+        first, second = self.office(NO_POLL), self.office()
+        image = self.push(first, "1", large("restored"))
+        self.expect(self.remove(first, image), 202)
+        wait_until(lambda: second.command("undelete", f"{APP}:1", check=False).returncode == 0, "the image is restored")
+        second.stop()
+        self.s3.delete(self.blob_key(image.layer_digest))
+        first.command("gc", "--purge")
+        self.assertTrue(is_on_disk(first, image))
+        first.command("verify", check=False)
+        self.assert_restored(image)
+
+    def test_a_purge_succeeds_if_a_deleted_layer_is_lost_already(self):
+        node = self.office()
+        image = self.push(node, "1", large("deleted"))
+        self.expect(self.remove(node, image), 202)
+        self.s3.delete(self.blob_key(image.layer_digest))
+        node.command("gc", "--purge")
+        self.assertEqual((self.keys("blobs/"), is_on_disk(node, image)), ([], False))
+        self.refused(node, 1, "undelete", f"{APP}:1")
+        self.assertIn("0 damaged", node.command("verify").stdout)
+        self.push(node, "1", image)
+        self.assert_restored(image)
+
+    def test_a_purge_stops_if_the_record_of_an_undelete_is_lost(self):
+        first = self.office(NO_POLL)
+        image = self.push(first, "1", large("restored"))
+        self.expect(self.remove(first, image), 202)
+        earlier = self.keys("log/records-")
+        first.command("undelete", f"{APP}:1")
+        lost = [key for key in self.keys("log/records-") if key not in earlier]
+        self.push(first, "later", Image("later"))
+        with paused(first):
+            for key in *lost, *map(copy_of, lost):
+                self.s3.delete(key)
+            self.assertIn("lost segments", self.refused(self.office(), 69, "gc", "--purge"))
+            self.assertTrue(self.has_layer(image))
+        first.command("verify", check=False)
+        self.assert_restored(image)
+
+    def test_the_writer_repairs_what_was_purged_because_the_newest_segment_was_lost(self):
+        first = self.office(NO_POLL)
+        self.push(first, "earlier", Image("earlier"))
+        second = self.node()
+        self.attach(second)
+        earlier = self.keys("log/records-")
+        image = self.push(first, "1", large("unknown"))
+        lost = [key for key in self.keys("log/records-") if key not in earlier]
+        with paused(first):
+            for key in *lost, *map(copy_of, lost):
+                self.s3.delete(key)
+            self.office(node=second).command("gc", "--purge")
+            self.assertTrue(self.has_layer(image), "collect_after protects a new layer")
+            self.office(FAST + COLLECT, node=second).command("gc", "--purge")
+            self.assertFalse(self.has_layer(image))
+        first.command("gc", "--purge", check=False)
+        wait_until(lambda: self.has_layer(image), "the layer is back", 30)
+        self.assert_restored(image)
+
+    def test_a_lost_layer_without_another_copy_is_reported_as_missing(self):
+        first = self.office()
+        image = self.push(first, "1", large("lost"))
+        first.stop()
+        node = self.office()
+        self.s3.delete(self.blob_key(image.layer_digest))
+        node.command("gc", "--purge")
+        self.assertIn(f"missing: {APP}:1", self.refused(node, 1, "verify"))
+        await_missing(node, 1)
+        self.push(node, "1", image)
+        await_missing(node, 0)
+        self.assert_restored(image)

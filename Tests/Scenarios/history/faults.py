@@ -13,7 +13,7 @@ from .client import Client, now
 from .expiry import Contest
 from .nodes import BUCKET_PREFIX
 from .operators import Operator
-from .records import Fault
+from .records import OK, Fault, is_tag, target_key
 from .timeline import RESETS
 
 KINDS = ["kill", "pause", "partition", "full", "clock", "config", "wipe", "revert"]
@@ -54,7 +54,7 @@ def random_bucket_round(generator, queues):
     kinds += ["clock"] * generator.randint(0, 2) + generator.choice([[], ["partition"], ["partition"]])
     kinds += generator.choice([["cut"], ["cut"], ["cut all"], ["cut all" if queues else "expire"]])
     if RESETS.isdisjoint(kinds) and generator.random() < 0.8:
-        return [*kinds, "lose"]
+        return [*kinds, "lose", *generator.choice([[], ["purge"]])]
     return kinds + ["wipe all"] * (not queues and generator.random() < 0.5)
 
 
@@ -77,14 +77,14 @@ class Injector:
             releases[node] = self.operator().create_releases(node)
         if "config" in kinds:
             self.releases = self.operator().create_releases(self.nodes[0])
-        self.workload.loses_objects = "lose" in kinds
+        self.workload.suspends_purges = "lose" in kinds and "purge" not in kinds
         earlier = set(bucket.keys(f"{BUCKET_PREFIX}/")) if "lose" in kinds else None
         wanted, deadline = len(self.history.writes) + plan.quiet_writes, now() + LONGEST_QUIET
         with self.workload.running():
             time.sleep(plan.quiet_seconds)
             wait_until(lambda: len(self.history.writes) >= wanted or now() > deadline, "the clients write")
             if earlier is not None:
-                self.lose_objects(bucket, earlier)
+                self.lose_objects(bucket, earlier, purges="purge" in kinds)
             self.run_faults(kinds, plan.fault_seconds, victims, releases)
 
     def run_faults(self, kinds, seconds, victims, releases):
@@ -105,7 +105,7 @@ class Injector:
             elif kind in ("cut", "cut all"):
                 count = len(self.nodes) if kind == "cut all" else self.random.randrange(1, len(self.nodes))
                 fault = self.cut(self.random.sample(self.nodes, count), self.random.choice(CUT_MODES))
-            elif kind not in ("lose", *RESETS):
+            elif kind not in ("lose", "purge", *RESETS):
                 fault = getattr(self, kind)(victims.pop())
             else:
                 continue
@@ -187,11 +187,28 @@ class Injector:
             yield
             reload(is_lenient=False)
 
-    def lose_objects(self, bucket, earlier):
-        """Deletes or corrupts objects of this round, whose contents are still on a disk, because it has no purge."""
-        self.operator().create_releases(self.random.choice(self.nodes))
+    def release_digests(self, node):
+        """Pushes releases that no client deletes, and returns the digests of their parts that no other name has."""
+        names = self.operator().create_releases(node)
+        writes = [write for write in list(self.history.writes) if write.key in names and write.outcome == OK]
+        digests = {write.value for write in writes}
+        for write in writes:
+            if is_tag(write.key):
+                blobs = self.workload.manifests[target_key(write.key, write.value)].blobs
+                digests |= {digest for digest, blob in blobs.items() if blob != self.workload.base_layer}
+        return digests
+
+    def lose_objects(self, bucket, earlier, purges):
+        """Deletes or corrupts objects of this round, whose contents are still on a disk.
+
+        A purge during an undelete can leave the bucket with the only copy, so a round with purges loses only blobs that
+        are never deleted. Each node then purges before anything has been repaired.
+        """
+        released = self.release_digests(self.random.choice(self.nodes))
         keys = sorted(set(bucket.keys(f"{BUCKET_PREFIX}/")) - earlier)
         blobs, segments = ([key for key in keys if part in key] for part in ("/blobs/", "/log/records-"))
+        if purges:
+            blobs = [key for key in blobs if ":".join(key.split("/")[-2:]) in released]
         blobs, segments = (self.random.sample(some, min(len(some), 6)) for some in (blobs, segments))
         deleted = blobs[::2] + segments + [key.replace("/records-", "/copy-") for key in segments[::2]]
         with self.recorded("lose", self.nodes, f"deleted {deleted}, corrupted {blobs[1::2]}"):
@@ -200,6 +217,9 @@ class Injector:
             for key in blobs[1::2]:
                 if body := bucket.get(key):
                     bucket.put(key, bytes([body[0] ^ 1]) + body[1:])
+        if purges:
+            for node in self.random.sample(self.nodes, len(self.nodes)):
+                self.operator().commands.collect_garbage(node, purges=True)
 
     @contextlib.contextmanager
     def kill(self, node):

@@ -150,7 +150,7 @@ class FleetClient:
 
     def change_rollout(self) -> None:
         name, target = self.random.choice(self.round.rollouts), f"target-{next(self.round.numbers)}"
-        verb = self.random.choices(["create", "remove", "promote", "rollback"], [6, 2, 1, 1])[0]
+        verb = self.random.choices(["create", "remove", "promote", "rollback", "retry"], [6, 2, 1, 1, 1])[0]
         if verb == "create":
             delivery = {"targets": [target], "canaries": [target] * self.random.randint(0, 1)}
             draft = {"images": [{"name": f"{IMAGE}:1"}], "files": [], "delivery": delivery, "canary_seconds": 0}

@@ -50,8 +50,7 @@ class Operator(User):
     def suspended(self) -> str | None:
         """Under faults, a round has either pins or purges. A pin cannot bring back what another partition has purged."""
         history = self.shared.history
-        # A purge during an undelete can leave the bucket with the only copy.
-        if self.shared.loses_objects:
+        if self.shared.suspends_purges:
             return "purge"
         if not history.faults or history.faults[-1].start < max(history.checkpoints, default=0):
             return None

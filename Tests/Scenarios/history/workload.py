@@ -35,8 +35,8 @@ class Workload:
         self.pending = Counter()
         # The number of manifests that garbage collection has deleted from the bucket.
         self.collected = 0
-        # Whether the current round deletes objects from the bucket.
-        self.loses_objects = False
+        # Whether the current round may delete any blob from the bucket, so that a purge could remove its last copy.
+        self.suspends_purges = False
         self.lock = threading.Lock()
         self.users = [User(self, random.Random(f"{seed}/{number}")) for number in range(clients)]
 
