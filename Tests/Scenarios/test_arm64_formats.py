@@ -69,6 +69,7 @@ SCENARIOS = {
     "other-zone-bytes": ["test_wan_usage.StoredReports.test_a_report_has_the_content_for_other_zones"],
     "partial-offer": ["test_partials.Offers.test_the_stored_offer_is_served"],
     "platform-claims": ["test_guests.Platforms.test_the_stored_claims_apply"],
+    "platforms": ["test_stock.Stocking.test_the_released_formats_open"],
     "protections": ["test_protection.Pins.test_the_released_records_are_read"],
     "pull-causes": ["test_client_problems.Reports.test_the_stored_codes_apply", "test_client_problems.StoredReport"],
     "recovery": ["test_recovery.Decisions.test_the_released_formats_open"],

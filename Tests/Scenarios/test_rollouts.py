@@ -140,10 +140,11 @@ class Delivery(FullStores, RolloutScenario):
         canary, late = self.shop("shop-a", north), self.shop("shop-b", north)
         self.shop("shop-c", 'labels = ["region=south"]')
         self.shop("shop-d", 'labels = ["region=north"]\nplatforms = ["linux/s390x"]')
+        wait_until(lambda: len(fleet(self.hq)["sites"]) == 4, "the sites have reported their platforms")
         self.create("--window", hours(3, 4), "--canary", "shop-a", to="shop-*,region=north")
         self.reaches("shop-a", "waiting", "for the window")
         self.reaches("shop-b", "waiting", "for the canary")
-        self.assertNotIn(arm.layer_digest, str(self.source.requests))
+        self.assertEqual(progress(self.hq, "shop-a")["bytes"], 0)
 
         self.create("--window", hours(-1, 1), "--canary", "shop-a", "--canary-time", "1h", to="region=north")
         self.reaches("shop-a", "complete")

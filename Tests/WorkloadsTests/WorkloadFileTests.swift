@@ -1,3 +1,4 @@
+import OCI
 import Support
 import Testing
 
@@ -33,6 +34,31 @@ import Testing
             {"kind": "List", "items": [{"spec": {"containers": [{"image": "redis"}]}}]}
             """
         #expect(try images(text) == ["7 busybox:1.36", "8 site/till:4.20", "9 site/model:1", "14 redis"])
+    }
+
+    @Test func readsThePlatformsOfComposeServices() throws {
+        let text = """
+            x-arm: &arm {platform: linux/arm/v7}
+            services:
+              plain: {image: a/plain, platform: linux}
+              named: {image: a/named, platform: linux/386}
+              merged: {<<: *arm, image: a/merged}
+              variable: {image: a/variable, platform: "${PLATFORM:-arm64}"}
+              inherits: {image: a/inherits, extends: named}
+              overrides: {extends: {service: plain}, platform: linux/s390x}
+              cycle: {image: a/cycle, extends: cycle}
+              unset: {image: a/unset, platform: $PLATFORM}
+              typo: {image: a/typo, platform: linux-amd64}
+            """
+        let file = try WorkloadFile(text, kind: .yaml, named: "file")
+        let named = file.images.compactMap { image in image.platform.map { "\(image.name) \($0)" } }
+        #expect(
+            named == [
+                "a/named linux/386", "a/merged linux/arm/v7", "a/variable linux/arm64",
+                "a/inherits linux/386",
+                "a/plain linux/s390x",
+            ])
+        #expect(file.warnings.map { $0.prefix(7) } == ["file:10", "file:11"])
     }
 
     @Test func findsImagesInComposeServices() throws {

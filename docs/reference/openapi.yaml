@@ -1892,6 +1892,46 @@ components:
           description: Present if `wan_bytes` includes a site that counts only content, as release 0.4.0 does.
         plain_bytes: {type: integer, description: The bytes that plain pulls at these sites would have transferred.}
         canary_seconds_left: {type: integer, description: "The rest of the canary time, while all canaries are complete."}
+        stock:
+          $ref: "#/components/schemas/RolloutStock"
+          description: What this node has of the content. Absent unless it is a head office node of the rollout.
+
+    RolloutStock:
+      type: object
+      description: What a head office node has of the revisions of a rollout.
+      required: [state, platforms, revisions]
+      properties:
+        state: {type: string, enum: [incomplete, fetching, checking, complete], description: "The first of these states that any revision has."}
+        platforms:
+          type: array
+          items: {type: string}
+          description: The platforms for which the images are fetched, besides those that a compose file names.
+        revisions:
+          type: array
+          items: {$ref: "#/components/schemas/RevisionStock"}
+          description: The newest revision, and then those that sites install or that a rollback can restore.
+
+    RevisionStock:
+      type: object
+      description: What a head office node has of one revision.
+      required: [revision, state]
+      properties:
+        revision: {type: integer, description: The revision's number.}
+        state: {type: string, enum: [incomplete, fetching, checking, complete], description: "`incomplete` if the last attempt has failed."}
+        missing:
+          type: array
+          items: {$ref: "#/components/schemas/MissingItem"}
+          description: The first 20 missing images and modules. Absent for callers that may not read all names.
+        missing_count: {type: integer, description: The number of missing images and modules. Absent while the state is `checking`.}
+        fetched_bytes: {type: integer, description: The bytes that the running attempt has fetched.}
+
+    MissingItem:
+      type: object
+      description: An image or a module version that a head office node lacks in whole or in part.
+      required: [name]
+      properties:
+        name: {type: string, description: "The image, or the module with its version."}
+        reason: {type: string, description: Why it could not be fetched. Absent until an attempt has failed.}
 
     Delivery:
       type: object
@@ -2206,6 +2246,10 @@ components:
         tag: {type: string, description: The tag that sites point to the digest.}
         digest: {type: string, description: The manifest's digest.}
         private: {type: boolean, description: Whether the content is private.}
+        platforms:
+          type: array
+          items: {type: string}
+          description: The platforms that a compose file names, which sites fetch besides their own.
 
     RolloutDraft:
       type: object
@@ -2233,6 +2277,7 @@ components:
       properties:
         name: {type: string, description: "An image, or a selector of tags."}
         location: {type: string, description: "Where the name was written, for messages."}
+        platforms: {type: array, maxItems: 16, items: {type: string}, description: The platforms that sites fetch besides their own.}
 
     RolloutChange:
       type: object
@@ -2248,6 +2293,10 @@ components:
           $ref: "#/components/schemas/Revision"
           description: The revision that was created or, after a dry run, would be.
         diff: {$ref: "#/components/schemas/RolloutDiff"}
+        deleted_tags:
+          type: array
+          items: {type: string}
+          description: The images that keep an earlier digest, because their registries no longer have their tags.
         estimate:
           $ref: "#/components/schemas/TransferEstimate"
           description: Only after a dry run, and only if it could be computed.
@@ -3389,6 +3438,10 @@ components:
           type: array
           items: {type: string}
           description: The platforms to export from an index. If empty, all cached platforms are exported.
+        namedPlatforms:
+          type: object
+          additionalProperties: {type: array, items: {type: string}}
+          description: The platforms that must be cached and are always exported, by the entry of `images`.
         includesPrivate: {type: boolean, description: Whether private content may be exported.}
         isIncomplete: {type: boolean, description: "Whether to silently omit content that is not cached, instead of failing."}
         inventory:
