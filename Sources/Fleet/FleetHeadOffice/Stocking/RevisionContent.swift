@@ -79,13 +79,22 @@ struct RevisionContent: Sendable {
             image.digest.map { [$0] } ?? [], platforms: prefetcher.platforms(for: image), isLimited: true)
         while let node = graph.next() {
             guard !node.isAttachment else { continue }
-            let stored = try await prefetcher.content.ensure(
-                .manifest(image.repository, .digest(node.digest)))
-            for blob in graph.add(try Manifest(parsing: stored.bytes), for: node) where !blob.isForeign {
+            let manifest = try await hostedManifest(node.digest, in: repository)
+            for blob in graph.add(manifest, for: node) where !blob.isForeign {
                 let name = repository.referenceName(of: blob.digest)
                 guard try await prefetcher.store.peekReference(name) == nil else { continue }
                 try await office.locate(blob: blob.digest, in: repository)
             }
         }
+    }
+
+    private func hostedManifest(_ digest: Digest, in repository: Repository) async throws -> Manifest {
+        if try await prefetcher.store.peekReference(repository.referenceName(of: digest)) != nil,
+            let stored = try await prefetcher.store.parsedManifest(digest)
+        {
+            return stored
+        }
+        let remote = try await prefetcher.content.ensure(.manifest(repository, .digest(digest)))
+        return try Manifest(parsing: remote.bytes)
     }
 }

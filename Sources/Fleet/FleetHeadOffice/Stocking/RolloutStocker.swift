@@ -131,9 +131,9 @@ final class RolloutStocker: Sendable {
         let name = attempt.revision.name
         let content = RevisionContent(
             attempt.revision.content, platforms: attempt.platforms, environment, office.value)
-        var download = StockDownload(content, for: attempt) { [plans] missing, bytes in
+        var download = StockDownload(content, for: attempt) { [plans] progress in
             guard !Task.isCancelled else { return }
-            plans.update { $0[name]?.report(missing: missing, fetchedBytes: bytes, of: attempt) }
+            plans.update { $0[name]?.report(progress, of: attempt) }
         }
         let result = await download.run()
         guard !Task.isCancelled else { return }

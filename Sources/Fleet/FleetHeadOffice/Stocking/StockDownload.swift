@@ -9,7 +9,7 @@ import Support
 
 /// One attempt of a `StockPlan`. It fetches item by item, so that one that is gone does not keep the others from arriving.
 struct StockDownload {
-    typealias Report = @Sendable (_ missing: [RolloutStock.Item], _ fetchedBytes: Int64) -> Void
+    typealias Report = @Sendable (StockPlan.Progress) -> Void
 
     /// After this many outages in a row, the attempt skips a source's other items.
     private static let outageLimit = 3
@@ -37,16 +37,19 @@ struct StockDownload {
         let missing = await content.missingItems()
         var waiting = missing.map { RolloutStock.Item($0.name) }[...]
         for item in missing where !Task.isCancelled {
-            let shown = result.missing + waiting
-            await recordFailure(of: item) { try await $0.fetch(item, showing: shown) }
+            let progress = StockPlan.Progress(
+                failed: result.missing, waiting: waiting, fetchedBytes: fetchedBytes)
+            await recordFailure(of: item) { try await $0.fetch(item, from: progress) }
             waiting.removeFirst()
         }
-        if !missing.isEmpty { report(result.missing, fetchedBytes) }
+        if !missing.isEmpty {
+            report(StockPlan.Progress(failed: result.missing, waiting: [], fetchedBytes: fetchedBytes))
+        }
 
+        let failed = Set(result.missing.map(\.name))
         var images: [ImageReference] = []
         for item in content.items where !Task.isCancelled {
-            guard case .image(let image, let name) = item,
-                !result.missing.contains(where: { $0.name == name })
+            guard case .image(let image, let name) = item, !failed.contains(name)
             else { continue }
             images.append(image)
             await recordFailure(of: item, skipsOutages: false) {
@@ -77,14 +80,16 @@ struct StockDownload {
         }
     }
 
-    private mutating func fetch(_ item: RevisionContent.Item, showing missing: [RolloutStock.Item])
+    private mutating func fetch(_ item: RevisionContent.Item, from progress: StockPlan.Progress)
         async throws
     {
-        report(missing, fetchedBytes)
+        report(progress)
         let parts = try await content.missingParts(of: item, fetchesManifests: true)
         if attempt.measuresSpace { try await reserve(parts.neededBytes) }
-        try await prefetcher.fetch(parts.missing) { [report, fetchedBytes] in
-            report(missing, fetchedBytes + $0)
+        try await prefetcher.fetch(parts.missing) { [report] bytes in
+            var current = progress
+            current.fetchedBytes += bytes
+            report(current)
         }
         fetchedBytes += parts.missingBytes
         if let part = try await content.missingParts(of: item, fetchesManifests: true).missing.first {

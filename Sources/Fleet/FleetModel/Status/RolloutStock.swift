@@ -23,7 +23,8 @@ package struct RolloutStock: Codable, Sendable, Equatable {
     }
 
     package struct Revision: Codable, Sendable, Equatable {
-        private static let itemLimit = 20
+        /// The most items that are listed.
+        package static let itemLimit = 20
 
         package var revision: Int
         package var state = State.checking

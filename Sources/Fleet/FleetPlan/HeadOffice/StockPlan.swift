@@ -29,6 +29,22 @@ package struct StockPlan: Sendable {
         package init() {}
     }
 
+    /// How far a running attempt is.
+    package struct Progress: Sendable {
+        /// The first of the items that are still missing.
+        let missing: [RolloutStock.Item]
+        let missingCount: Int
+        package var fetchedBytes: Int64
+
+        package init(failed: [RolloutStock.Item], waiting: ArraySlice<RolloutStock.Item>, fetchedBytes: Int64)
+        {
+            let limit = RolloutStock.Revision.itemLimit
+            missing = Array(failed.prefix(limit) + waiting.prefix(limit))
+            missingCount = failed.count + waiting.count
+            self.fetchedBytes = fetchedBytes
+        }
+    }
+
     package enum Step: Sendable, Equatable {
         /// The driver answers with `finish`.
         case stock(Attempt)
@@ -133,13 +149,14 @@ package struct StockPlan: Sendable {
         return .wait(entries.compactMap(\.due).min().map { $0 - now } ?? Self.longestPauseInOutage)
     }
 
-    /// Records what a running attempt still lacks.
-    package mutating func report(missing: [RolloutStock.Item], fetchedBytes: Int64, of attempt: Attempt) {
+    package mutating func report(_ progress: Progress, of attempt: Attempt) {
         guard let index = index(of: attempt) else { return }
         // The reasons of the last attempt stay until this one makes progress.
-        guard entries[index].stock.state != .incomplete || fetchedBytes > 0 else { return }
-        entries[index].stock = RolloutStock.Revision(attempt.revision.revision, .fetching, missing: missing)
-        entries[index].stock.fetchedBytes = fetchedBytes
+        guard entries[index].stock.state != .incomplete || progress.fetchedBytes > 0 else { return }
+        entries[index].stock = RolloutStock.Revision(
+            attempt.revision.revision, .fetching, missing: progress.missing)
+        entries[index].stock.missingCount = progress.missingCount
+        entries[index].stock.fetchedBytes = progress.fetchedBytes
     }
 
     /// - Parameter interval: the node's `fleet.interval`.
