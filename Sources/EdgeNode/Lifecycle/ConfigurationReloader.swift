@@ -244,8 +244,6 @@ final class ConfigurationReloader: Sendable {
 
     // MARK: files
 
-    private static let pollInterval = Duration.seconds(2)
-
     /// Returns the state of the files that the configuration names. Blocks.
     static func marks(of configuration: NodeConfiguration) -> [String: FileWatcher.Mark] {
         let certificates = configuration.tls == nil ? [] : configuration.certificateFiles
@@ -276,18 +274,29 @@ final class ConfigurationReloader: Sendable {
                 files.withLock { $0.markChanged([directory]) }
             }
         }
-        await PeriodicTask.run(every: Self.pollInterval) {
-            let configuration = parts.configuration
-            let (certificates, secrets) = (
-                configuration.certificateFiles, Self.secretFiles(of: configuration)
-            )
-            let marks = try? await NodeSecrets.threads.get().run {
-                FileWatcher.marks(of: certificates + secrets)
+        var changed = (try? await NodeSecrets.threads.get().run { self.changedFiles() }) ?? []
+        while !Task.isCancelled {
+            if !changed.isEmpty {
+                let secrets = Self.secretFiles(of: parts.configuration)
+                await renew(changed, isSecret: changed.contains { secrets.contains($0) })
             }
-            let changed = files.withLock { $0.changed(marks ?? [:]) }
-            if !changed.isEmpty { await renew(changed, isSecret: changed.contains { secrets.contains($0) }) }
             if isCheckDue || !changed.isEmpty { isCheckDue = await !revokeRemoved() }
+            let found = Watched<[String]>([])
+            _ = await FilePoller.wait { [isCheckDue] in
+                let files = self.changedFiles()
+                if !files.isEmpty { found.update { $0 = files } }
+                return isCheckDue || !files.isEmpty
+            }
+            changed = found.value
         }
+    }
+
+    /// Returns the files that have changed since their last use, and marks them as used. Blocks.
+    private func changedFiles() -> [String] {
+        let configuration = parts.configuration
+        let marks = FileWatcher.marks(
+            of: configuration.certificateFiles + Self.secretFiles(of: configuration))
+        return files.withLock { $0.changed(marks) }
     }
 
     private func renew(_ files: [String], isSecret: Bool) async {

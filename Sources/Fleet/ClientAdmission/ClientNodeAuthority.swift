@@ -158,7 +158,8 @@ package final class ClientNodeAuthority: ClientNodeLogins {
             if wakeup != handled || observation != last { await refresh() }
             handled = wakeup
             last = observation
-            _ = try? await wakeups.wait(within: cluster == nil ? nil : .seconds(1)) { $0 != wakeup }
+            let timeout = cluster == nil ? nil : PeriodicTask.timeout(.seconds(1))
+            _ = try? await wakeups.wait(within: timeout) { $0 != wakeup }
         }
         await asking
         // Both refer to this object through their responders and access rules.

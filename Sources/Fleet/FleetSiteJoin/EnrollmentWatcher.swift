@@ -28,9 +28,14 @@ package struct EnrollmentWatcher: Sendable {
     {
         let hasJoined = Watched(false)
         async let _: Void = joinWithTokenFile(reading, hasJoined)
-        // `edgenode join` is another process, so its enrollment is found only by polling.
-        var delay = Duration.seconds(1)
-        while (try? await hasJoined.wait(within: delay, clock: clock, until: { $0 })) != nil {
+        var hasFailed = false
+        while !Task.isCancelled {
+            if hasFailed {
+                _ = try? await hasJoined.wait(within: .seconds(30), clock: clock) { $0 }
+            } else {
+                await waitForEnrollment(hasJoined)
+            }
+            if Task.isCancelled { break }
             hasJoined.update { $0 = false }
             do {
                 let next = try await StateFile.onThread { isEnrolledAnew ? try reading() : nil }
@@ -38,15 +43,25 @@ package struct EnrollmentWatcher: Sendable {
                 if let next, next.enrollmentFailure == nil, next.mode.site != started.mode.site {
                     return next
                 }
-                delay = .seconds(2)
+                hasFailed = false
             } catch {
                 if Task.isCancelled { break }
                 logger.problems.set(
                     Problem(.siteConfigurationInvalid, ["reason": "\(error)"]), for: Self.restartSource)
-                delay = .seconds(30)
+                hasFailed = true
             }
         }
         return nil
+    }
+
+    private func waitForEnrollment(_ hasJoined: Watched<Bool>) async {
+        await withTaskGroup(of: Bool.self) { group in
+            group.addTask { (try? await hasJoined.wait { $0 }) != nil }
+            // `edgenode join` is another process, so its enrollment is found only by polling.
+            group.addTask { await FilePoller.wait { isEnrolledAnew } }
+            _ = await group.next()
+            group.cancelAll()
+        }
     }
 
     /// Blocks.

@@ -11,12 +11,8 @@ package struct HeadOfficeWatcher: Sendable {
 
     /// Returns false if the task is cancelled.
     package func waitForCluster() async -> Bool {
-        await PeriodicTask.run {
-            let isMember = try? await StateFile.onThread {
-                access(NodeInvitations.path(in: data), F_OK) == 0 && ClusterDirectory(data).isJoined
-            }
-            return isMember == true ? nil : .seconds(2)
+        await FilePoller.wait { [data] in
+            access(NodeInvitations.path(in: data), F_OK) == 0 && ClusterDirectory(data).isJoined
         }
-        return !Task.isCancelled
     }
 }

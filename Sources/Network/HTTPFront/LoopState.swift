@@ -6,7 +6,7 @@ import Support
 /// The state shared by the connections of one event loop. It must be used only on that loop.
 ///
 /// Connections store their deadlines as plain values, which one periodic sweep checks, because a timer per
-/// request would cost more than the request.
+/// request would cost more than the request. The sweeps pause while there are no connections and no cached responses.
 package final class LoopState {
     let eventLoop: any EventLoop
     /// The cached `Date` header line of responses.
@@ -43,6 +43,7 @@ package final class LoopState {
     private var sweeping: RepeatedTask?
     private var emptied: EventLoopPromise<Void>?
     private var nextRequest: UInt64
+    private let resolution: TimeAmount
     private let wallClock: () -> Int64
 
     /// - Parameters:
@@ -58,12 +59,8 @@ package final class LoopState {
         recent = ResponseCache(room: answerBytes)
         now = eventLoop.now
         nextRequest = UInt64(index) << 48
+        self.resolution = TimeAmount(resolution)
         date.renew(wallClock())
-        let bound = NIOLoopBound(self, eventLoop: eventLoop)
-        let delay = TimeAmount(resolution)
-        sweeping = eventLoop.scheduleRepeatedTask(initialDelay: delay, delay: delay) { _ in
-            bound.value.sweep()
-        }
     }
 
     /// How long senders may take turns before the loop polls its sockets again. A poll costs about 30 µs.
@@ -129,6 +126,7 @@ package final class LoopState {
     }
 
     func add(_ connection: HTTPConnection) {
+        if sweeping == nil { startSweeping() }
         connection.index = connections.count
         connections.append(connection)
     }
@@ -188,6 +186,19 @@ package final class LoopState {
     func stop() {
         recent.forget()
         cached.forget()
+        stopSweeping()
+    }
+
+    private func startSweeping() {
+        now = eventLoop.now
+        date.renew(wallClock())
+        let bound = NIOLoopBound(self, eventLoop: eventLoop)
+        sweeping = eventLoop.scheduleRepeatedTask(initialDelay: resolution, delay: resolution) { _ in
+            bound.value.sweep()
+        }
+    }
+
+    private func stopSweeping() {
         sweeping?.cancel()
         sweeping = nil
     }
@@ -198,5 +209,6 @@ package final class LoopState {
         cached.forget()
         date.renew(wallClock())
         for connection in connections { connection.check(now) }
+        if connections.isEmpty, recent.isEmpty { stopSweeping() }
     }
 }

@@ -47,6 +47,7 @@ package final class CertificateService: Responder {
     /// Never reads the local time of day, which may be wrong.
     private func renewPeriodically() async {
         var (last, due, failure) = (Set<HostName>(), ContinuousClock.now, String?.none)
+        await waitForIssuer()
         await PeriodicTask.run(every: Self.interval) {
             let issuers = aliveMembers.filter { $0.roles.contains(.issuer) }.map(\.node)
             if isRenewalRequested.update({ exchange(&$0, with: false) }) { due = .now }
@@ -75,6 +76,14 @@ package final class CertificateService: Responder {
                 failure = "\(error)"
             }
         }
+    }
+
+    /// Outside a cluster, only the node's own CA can issue a certificate.
+    private func waitForIssuer() async {
+        guard network == nil else { return }
+        let isIssuer: @Sendable () -> Bool = { [directory] in directory.isIssuer }
+        if (try? await NIOThreadPool.singleton.runIfActive(isIssuer)) == true { return }
+        _ = await FilePoller.wait(until: isIssuer)
     }
 
     private func renew(_ hosts: [HostName], at issuers: [NodeID]) async throws {

@@ -68,7 +68,8 @@ package final class OneShot<Value: Sendable>: Sendable {
     package func value(until deadline: ContinuousClock.Instant, clock: any MonotonicClock) async throws
         -> Value
     {
-        try await withThrowingTaskGroup(of: Value.self) { group in
+        if clock is ContinuousClock { return try await value(until: deadline) }
+        return try await withThrowingTaskGroup(of: Value.self) { group in
             group.addTask { try await self.value() }
             group.addTask {
                 try await clock.sleep(until: deadline, tolerance: nil)

@@ -107,6 +107,8 @@ package final class FleetService: Sendable {
                 var cache = FleetPlatformCache()
                 await self.stocker.run(lists: self.library.lists) { cache.platforms(of: self) }
             }
+            group.addTask { await self.dropRemovedClientNodes() }
+            await waitUntilInUse()
             group.addTask { await self.everySecond { await self.publisher.promoteCanaries { self.status } } }
             group.addTask {
                 await self.everySecond {
@@ -118,7 +120,6 @@ package final class FleetService: Sendable {
                 }
             }
             group.addTask { await self.dropRevokedNodes() }
-            group.addTask { await self.dropRemovedClientNodes() }
             group.addTask { await self.watchRefusals() }
             group.addTask { await self.watchRecovery() }
             group.addTask { await self.replicator.run() }
@@ -126,6 +127,24 @@ package final class FleetService: Sendable {
             group.addTask { await self.keepClientListsSaved() }
             group.addTask { await self.sessions.run() }
         }
+    }
+
+    /// Keeps the head office's timers from waking a node that nobody reports to.
+    private func waitUntilInUse() async {
+        while !isInUse, !Task.isCancelled {
+            let timeout = PeriodicTask.timeout(.seconds(2), clock: clock.monotonic)
+            _ = try? await table.wait(within: timeout, clock: clock.monotonic) { !$0.rows.isEmpty }
+        }
+    }
+
+    private var isInUse: Bool {
+        let store = office.value.inventory
+        let hasReports = !table.value.rows.isEmpty || !site.clientNodes.table.value.rows.isEmpty
+        let isHeadOffice = environment.hasHeadOfficeRoles || !store.isEmpty || !publisher.records.isEmpty
+        let refused = store.refusals.nodes.value
+        let hasRefused = !refused.entries.isEmpty || !store.recovery.refusals.value.isEmpty
+        let isRecovering = refused.saved.started != nil || store.recovery.secondsLeft != nil
+        return hasReports || isHeadOffice || hasRefused || isRecovering
     }
 
     private func everySecond(_ body: () async -> Void) async {

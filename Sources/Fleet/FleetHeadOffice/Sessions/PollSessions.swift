@@ -267,7 +267,8 @@ final class PollSessions: Sendable {
             checkClientNodes()
             checked = (lists, current.version, count)
             // While thousands of sites enroll, the checks take a fifth of the time at most.
-            let pause = max(.milliseconds(500), (clock.now - start) * 4)
+            let regular = PeriodicTask.timeout(.milliseconds(500), clock: clock.monotonic)
+            let pause = max(regular, (clock.now - start) * 4)
             _ = try? await site.library.lists.wait(within: pause, clock: clock.monotonic) {
                 $0.mapValues(\.rollout.serial) != lists
             }

@@ -1,4 +1,5 @@
 import ClientConfig
+import Glibc
 import Logging
 import NodeConfig
 import Problems
@@ -17,6 +18,8 @@ package struct SetupPublisher {
     private var published: SetupFacts?
     private var publishedAt = ContinuousClock.now
     private var reportedCount = 0
+    /// False once a poll has found that the clients are not configured.
+    private var isConfigured = true
 
     private init(dataDirectory: String, logger: Logger) {
         self.dataDirectory = dataDirectory
@@ -30,11 +33,14 @@ package struct SetupPublisher {
         rolloutRegistries: @Sendable () -> Set<String>
     ) async {
         var publisher = SetupPublisher(dataDirectory: configuration().node.dataDirectory, logger: logger)
-        repeat {
+        let resultFile = "\(publisher.dataDirectory)/\(SetupResult.fileName)"
+        await PeriodicTask.run {
             do { try await publisher.poll(configuration(), rolloutRegistries) } catch {
                 logger.problems.set(Problem(.localClientsOutdated, ["reason": "\(error)"]), for: source)
             }
-        } while (try? await Task.sleep(for: pollInterval)) != nil
+            if publisher.isConfigured { return pollInterval }
+            return await FilePoller.wait { access(resultFile, F_OK) == 0 } ? .zero : nil
+        }
     }
 
     /// Writes `setup.json` without waiting for the next poll, which also reports a failure.
@@ -54,12 +60,14 @@ package struct SetupPublisher {
         async throws
     {
         let directory = dataDirectory
+        isConfigured = true
         let state = try await StateFile.onThread {
             try SetupResult.read(from: directory).map {
                 (all: $0.entries.count, current: try $0.currentProblems())
             }
         }
         guard let state else {
+            isConfigured = false
             published = nil
             return logger.problems.set([], for: Self.source)
         }

@@ -46,13 +46,7 @@ package struct MembershipWatcher: Sendable {
 
     /// Returns false if the task is cancelled.
     package func waitForChange() async -> Bool {
-        await PeriodicTask.run {
-            let hasChanged = try? await StateFile.onThread {
-                unlink(data.restartRequest) == 0 || mayJoin && joinWithTokenFile()
-            }
-            return hasChanged == true ? nil : .seconds(2)
-        }
-        return !Task.isCancelled
+        await FilePoller.wait { unlink(data.restartRequest) == 0 || mayJoin && joinWithTokenFile() }
     }
 
     /// Returns whether the node has become a member. Blocks.
