@@ -346,7 +346,8 @@ let node: [Target] = [
     library(
         "NodeEnvironment",
         [
-            "Support", "Bandwidth", "Certificates", "HTTPFront", "Upstream", "ObjectStorage", "Gossip",
+            "Support", "CLinux", "Bandwidth", "Certificates", "HTTPFront", "Upstream", "ObjectStorage",
+            "Gossip",
             "ChunkStore", "AutoTLS", "OCI", "GoModule", "Access", "Identity", "Routing", "GoProxyCore",
             "GoGit", "OCIClient", "DeltaTransfer", "Sigstore", "BucketStore", "Webhooks", "Replication",
             "ProxyFront", "NodeConfig", "Selectors", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",

@@ -28,7 +28,7 @@ struct SettingsEditTests {
             ])
         #expect(try office.configure(.label("c=1"), set: ["log.level=debug"]).warnings.count == 1)
         let restart = try office.configure(.all, set: ["store.memory=64MiB"]).warnings
-        #expect(restart.first?.contains("restart at once to apply store.memory") == true)
+        #expect(restart.first?.contains("restart one after another to apply store.memory") == true)
     }
 
     @Test mutating func rulesAddUp() throws {

@@ -94,12 +94,12 @@ struct ProblemRegistryTests {
         #expect(await registry.codes() == [])
     }
 
-    @Test func nextNodeInheritsOnlyTheAlarms() async {
+    @Test func restartedNodeInheritsOnlyTheAlarms() async {
         problems.set(Problem(.standalone, ["reason": "corrupt"]), for: source)
-        problems.watch(.node("probe")) { [Problem(.nodeStopping)] }
-        registry.removeSources()
-        #expect(await registry.codes() == [])
-        #expect(registry.latest.alarms.count == 1)
+        let next = ProblemRegistry()
+        next.restore(registry.latest.alarms)
+        #expect(await next.codes() == [])
+        #expect(next.latest.alarms.map(\.problem.code) == registry.latest.problems.map(\.code))
     }
 
     @Test func enrollmentSelectsTheRemedyOfPresentProblems() {

@@ -5,7 +5,7 @@ import Synchronization
 /// The present problems of a node and its unacknowledged alarms. Components reach it as `logger.problems`.
 package final class ProblemRegistry: Sendable {
     /// An event, or the start of a critical problem.
-    package struct Alarm: Sendable, Equatable {
+    package struct Alarm: Sendable, Equatable, Codable {
         package let time: Date
         package let problem: Problem
     }
@@ -62,13 +62,9 @@ package final class ProblemRegistry: Sendable {
         changes.update { $0 += 1 }
     }
 
-    /// Forgets the problems and probes of a node that has stopped. Its alarms stay for the next node of the process.
-    package func removeSources() {
-        // A probe can hold the last reference to a component, which must not be released under the lock.
-        _ = state.withLock { state in
-            state.problems = [:]
-            return exchange(&state.probes, with: [:])
-        }
+    /// Adds the alarms that the node had before it restarted itself.
+    package func restore(_ alarms: [Alarm]) {
+        state.withLock { $0.alarms = (alarms + $0.alarms).suffix(Self.alarmLimit) }
     }
 
     func setProbe(_ probe: @escaping @Sendable () async -> Void, for source: ProblemSource) {

@@ -42,6 +42,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
             if let help = CommandIndex.help(for: words) { return Terminal.show(help) }
             if let failure = unknownCommand(words) { throw failure }
             var command = try parseAsRoot(TokenInput.combiningFragments(in: words))
+            if command is RunCommand || command is KubernetesRunCommand { ProcessRestart.prepare() }
             try preparePrivileges(for: command)
             if var waiting = command as? any AsyncParsableCommand {
                 try await waiting.run()

@@ -53,7 +53,7 @@ struct KubernetesRunCommand: AsyncParsableCommand {
         let watcher = UninstallWatcher(daemonSet: daemonSet)
         Task { await watcher.run() }
 
-        try await serveUntilTerminated(folder, signals)
+        try await serveUntilTerminated(folder, signals, resuming: RestartState.take())
 
         guard await watcher.isUninstalled() else { return }
         try LastGoodConfiguration(folder).remove()
@@ -62,62 +62,90 @@ struct KubernetesRunCommand: AsyncParsableCommand {
         try await KubernetesCommand.RemoveRootKey.remove(from: folder)
     }
 
-    private func serveUntilTerminated(_ folder: DataDirectory, _ signals: Watched<SignalState>) async throws {
-        /// Returns false if the pod terminates before the condition holds.
-        @Sendable func wait(until condition: () -> Bool) async throws -> Bool {
-            while !signals.value.isTerminating {
-                if condition() { return true }
-                try await signals.wait(within: .milliseconds(500), until: \.isTerminating)
-            }
-            return false
+    /// Restarts the program when the node needs that, and after another pod has taken over.
+    private func serveUntilTerminated(
+        _ folder: DataDirectory, _ signals: Watched<SignalState>, resuming state: RestartState
+    ) async throws {
+        let lock = TakeoverLock(folder, held: state.pod?.lock)
+        defer { lock.release() }
+        let holdsLock = state.pod?.lock != nil
+        if !holdsLock {
+            guard try await acquire(lock, of: folder, isResuming: state.pod != nil, signals) else { return }
         }
-
-        // Without the sidecar's first pass, the node would not know the machine's mirrors and CAs.
-        if let report = ContainerdReport.path {
-            let deadline = ContinuousClock.now + Self.sidecarTimeout
-            guard try await wait(until: { (try? ContainerdReport.read(report)) != nil || .now >= deadline })
-            else { return }
+        let (nodeSignals, node) = AsyncStream<Signals.Event>.makeStream()
+        signals.update { $0.node = node }
+        let stopper = Task {
+            if try await Self.wait(signals, until: { lock.isRequested }) {
+                Terminal.printError("edgenode: another pod takes over; this pod resumes if that one ends")
+            }
+            node.yield(.stop)
         }
-        let lock = TakeoverLock(folder)
-        let isValid = isConfigurationValid()
-        var isResuming = false
-        var files: LastGoodConfiguration.Files?
-        while try await wait(until: { lock.acquire(isTakeover: isValid && !isResuming) }) {
-            defer { lock.release() }
-            let deadline = ContinuousClock.now + Self.storeTimeout
-            guard try await wait(until: { !folder.isInUse || .now >= deadline }) else { return }
-            let (nodeSignals, node) = AsyncStream<Signals.Event>.makeStream()
-            signals.update { $0.node = node }
-            let stopper = Task {
-                if try await wait(until: { lock.isRequested }) {
-                    Terminal.printError("edgenode: another pod takes over; this pod resumes if that one ends")
-                }
-                node.yield(.stop)
-            }
-            defer {
-                stopper.cancel()
-                node.finish()
-            }
-            files = try await serve(LastGoodConfiguration(folder), resuming: files, signals: nodeSignals)
-            isResuming = true
+        defer { stopper.cancel() }
+        let (ending, files) = try await serve(
+            LastGoodConfiguration(folder), resuming: state, signals: nodeSignals)
+        if signals.value.isTerminating { return }
+        switch ending {
+        case .restart(var next):
+            next.pod = RestartState.Pod(lock: lock.serving, files: files)
+            try next.restart()
+        case .stopped:
+            lock.release()
+            try RestartState(pod: RestartState.Pod(files: files)).restart()
         }
     }
 
+    /// Returns false if the pod terminates before the condition holds.
+    private static func wait(_ signals: Watched<SignalState>, until condition: () -> Bool) async throws
+        -> Bool
+    {
+        while !signals.value.isTerminating {
+            if condition() { return true }
+            try await signals.wait(within: PeriodicTask.timeout(.milliseconds(500)), until: \.isTerminating)
+        }
+        return false
+    }
+
+    /// Waits until this pod may run the node, and returns false if it terminates first.
+    /// - Parameter isResuming: whether another pod has taken over from this one.
+    private func acquire(
+        _ lock: TakeoverLock, of folder: DataDirectory, isResuming: Bool, _ signals: Watched<SignalState>
+    ) async throws -> Bool {
+        // Without the sidecar's first pass, the node would not know the machine's mirrors and CAs.
+        if let report = ContainerdReport.path {
+            let deadline = ContinuousClock.now + Self.sidecarTimeout
+            let hasReport = { (try? ContainerdReport.read(report)) != nil || .now >= deadline }
+            guard try await Self.wait(signals, until: hasReport) else { return false }
+        }
+        let isTakeover = !isResuming && isConfigurationValid()
+        guard try await Self.wait(signals, until: { lock.acquire(isTakeover: isTakeover) }) else {
+            return false
+        }
+        let deadline = ContinuousClock.now + Self.storeTimeout
+        return try await Self.wait(signals) { !folder.isInUse || .now >= deadline }
+    }
+
     /// Serves with the current configuration if it is valid, or else with the last good one.
-    /// - Parameter earlier: the files with which this pod served before a takeover. They take precedence, because the
-    ///   ConfigMap and the last good copy may both be those of an upgrade that is being rolled back.
-    /// - Returns: the files with which it served.
+    /// - Parameter state: its files take precedence, because the ConfigMap and the last good copy may both be those of
+    ///   an upgrade that is being rolled back.
+    /// - Returns: also the files with which it served.
     private func serve(
-        _ lastGood: LastGoodConfiguration, resuming earlier: LastGoodConfiguration.Files?,
-        signals: AsyncStream<Signals.Event>
-    ) async throws -> LastGoodConfiguration.Files? {
+        _ lastGood: LastGoodConfiguration, resuming state: RestartState, signals: AsyncStream<Signals.Event>
+    ) async throws -> (NodeRunner.Ending, LastGoodConfiguration.Files?) {
         func save(_ files: LastGoodConfiguration.Files?) async {
             guard let files else { return }
             do { try await StateFile.onThread { try lastGood.save(files) } } catch {
                 Terminal.printError("edgenode: warning: cannot save a copy of the configuration: \(error)")
             }
         }
+        func runner(for file: String?) throws -> NodeRunner {
+            try NodeRunner(ConfigurationOptions.parse(Self.arguments(file)), resuming: state)
+        }
 
+        let earlier = state.pod?.files
+        if let kept = state.configuration {
+            let ending = try await runner(for: kept.texts.file).run(signals: signals) { await save(earlier) }
+            return (ending, earlier)
+        }
         await save(earlier)
         let current = try? LastGoodConfiguration.read(options.config ?? ConfigurationFile.systemWide)
         guard earlier == nil || earlier == current, isConfigurationValid() else {
@@ -126,13 +154,10 @@ struct KubernetesRunCommand: AsyncParsableCommand {
                 Terminal.printError("edgenode: warning: starting with the last good configuration, \(file)")
             }
             let copy = file.flatMap { try? LastGoodConfiguration.read($0) }
-            try await RunCommand.parse(Self.arguments(file ?? options.config)).serve(signals: signals)
-            return earlier ?? copy
+            return (try await runner(for: file ?? options.config).run(signals: signals), earlier ?? copy)
         }
-        try await RunCommand.parse(Self.arguments(options.config)).serve(signals: signals) {
-            await save(current)
-        }
-        return current
+        let ending = try await runner(for: options.config).run(signals: signals) { await save(current) }
+        return (ending, current)
     }
 
     /// Prints the errors of `config check`.

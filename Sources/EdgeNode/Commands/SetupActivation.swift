@@ -26,7 +26,7 @@ struct SetupActivation {
         isCurrent = true
     }
 
-    /// The same for a node that may just have joined a cluster. If it is running, it restarts within its process.
+    /// The same for a node that may just have joined a cluster. If it is running, it restarts itself.
     static func ofMember(_ configuration: NodeConfiguration, file: String?) async throws -> SetupActivation {
         var restarts = false
         if DataDirectory(configuration.node.dataDirectory).isInUse {
@@ -68,7 +68,7 @@ struct SetupActivation {
         return activation
     }
 
-    /// Asks a node to restart within its process, and waits until it serves again.
+    /// Asks a node to restart itself, and waits until it serves again.
     /// - Returns: false if the node ignores the request, as an earlier release does.
     private static func restart(_ previous: RunFile, in data: DataDirectory) async throws -> Bool {
         try PrivateFile.write([], to: data.restartRequest)

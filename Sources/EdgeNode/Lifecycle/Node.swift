@@ -21,7 +21,7 @@ import SiteClients
 import Support
 import Warming
 
-/// A running node, which starts and stops all components in order.
+/// A running node, which starts and stops all components in order. A process runs at most one.
 package final class Node: Sendable {
     /// The URLs at which clients on this machine reach the HTTP server.
     package var front: [String] { runFile.front }
@@ -52,34 +52,16 @@ package final class Node: Sendable {
     /// - Parameters:
     ///   - file: the main configuration file, for `doctor`.
     ///   - reading: rereads the configuration for `reload`.
-    ///   - change: the cluster membership that the previous node's `restarts` returned.
-    ///   - settings: the state of the profile's settings, if an earlier node of this process had it too.
+    ///   - joinFailure: why the node could not save a cluster membership before it restarted itself.
     ///   - progress: called every second with the current step if the store is slow to open. Cancelling the
     ///     task aborts the opening.
     /// - Throws: `CommandFailure` with the remedy. Nothing is left running.
-    package static func start(
-        _ configuration: NodeConfiguration, output: LogOutput, file: String? = nil,
-        reading: (@Sendable () throws -> NodeConfiguration)? = nil,
-        change: KubernetesMembership.Change? = nil, settings: SettingsStore? = nil,
-        progress: @escaping @Sendable (String) -> Void = { _ in }
+    static func start(
+        _ configuration: NodeConfiguration, output: LogOutput, file: String?,
+        reading: @escaping @Sendable () throws -> NodeConfiguration, joinFailure: String?,
+        settings: SettingsStore, progress: @escaping @Sendable (String) -> Void
     ) async throws -> Node {
         output.problems.setEnrollment(configuration.siteNode)
-        do {
-            return try await open(
-                configuration, output: output, file: file, reading: reading, change: change,
-                settings: settings, progress: progress)
-        } catch {
-            // The process may start another node, which must not inherit these problems.
-            output.problems.removeSources()
-            throw error
-        }
-    }
-
-    private static func open(
-        _ configuration: NodeConfiguration, output: LogOutput, file: String?,
-        reading: (@Sendable () throws -> NodeConfiguration)?, change: KubernetesMembership.Change?,
-        settings: SettingsStore?, progress: @escaping @Sendable (String) -> Void
-    ) async throws -> Node {
         let logger = output.logger("node")
         var configuration = configuration
         let files = configuration.limits.fitOpenFiles()
@@ -111,7 +93,6 @@ package final class Node: Sendable {
             )
         }
         let records = SiteRecords(directory: folder.fleet, logger: output.logger("fleet"))
-        let settings = settings ?? SettingsStore(logger: logger)
         configuration = addingSettings(of: settings, records, to: configuration, output: output)
         repair.installSiteFiles(for: &configuration)
         ContainerdCheck.watch(output.logger("containerd"))
@@ -119,7 +100,7 @@ package final class Node: Sendable {
         let secrets = try NodeSecrets.read(for: configuration)
         let bandwidth = BandwidthLimiter(configuration.bandwidth.rates)
         let kubernetes = KubernetesMembership(configuration, key: key, logger: output.logger("cluster"))
-        await kubernetes?.prepare(applying: change)
+        await kubernetes?.prepare(after: joinFailure)
         let (cluster, trouble) = try await join(
             configuration, folder: folder, key: key, bandwidth: bandwidth, output: output)
         let parts: NodeComponents
@@ -367,6 +348,5 @@ package final class Node: Sendable {
         // The next node creates its socket only after it has the store's lock, which this one still holds.
         ControlSocket(in: folder).remove()
         await parts.close()
-        parts.persistent.output.problems.removeSources()
     }
 }

@@ -108,6 +108,7 @@ struct NodeLink: LinkHost {
         guard changes.needRestart.isEmpty else {
             // A file of the node's own that has become invalid would keep it from starting with any settings.
             _ = try await StateFile.onThread { try NodeSecrets.read(for: candidate) }
+            try ProcessRestart.check()
             return .needsRestart(keys: changes.needRestart)
         }
         try await reloader.changeLayers { $0.profile = layers }

@@ -4,7 +4,7 @@ import NodeCluster
 import NodeConfig
 import Support
 
-/// Waits for the changes that need a restart of the node within its process.
+/// Waits for the changes that need a restart of the node.
 struct RestartWatcher: Sendable {
     enum Reason: Sendable {
         /// The node has joined or left a site, and has this configuration.

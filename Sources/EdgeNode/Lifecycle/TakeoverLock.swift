@@ -6,13 +6,16 @@ import NodeEnvironment
 /// If the lock files cannot be created, for example on a full disk, every process acquires the lock. The store's own
 /// lock then still admits only one of them.
 struct TakeoverLock: Sendable {
-    private let serving: Int32
+    /// The descriptor that holds the lock.
+    let serving: Int32
     private let request: Int32
 
     /// The files stay open until the process ends.
-    init(_ folder: DataDirectory) {
+    /// - Parameter held: the descriptor with which the process held the lock when it restarted.
+    init(_ folder: DataDirectory, held: Int32? = nil) {
         let flags = O_RDONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW
-        serving = open(folder.path + "/serving.lock", flags, 0o600)
+        serving = held ?? open(folder.path + "/serving.lock", flags, 0o600)
+        _ = fcntl(serving, F_SETFD, FD_CLOEXEC)
         request = open(folder.path + "/takeover.lock", flags, 0o600)
     }
 

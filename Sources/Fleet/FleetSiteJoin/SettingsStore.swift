@@ -5,16 +5,21 @@ import NodeConfig
 import NodeEnvironment
 import Support
 
-/// Keeps the `SettingsPlan` and its file across the restarts of a node within its process, and chooses the settings with
-/// which each node starts.
+/// Keeps the `SettingsPlan` and its file, and chooses the settings with which the node starts.
 package struct SettingsStore: Sendable {
     private let current = Watched(SettingsPlan(SavedSettings(), at: .now))
     /// The data directory, and the content of the file there.
     private let stored = Watched<(directory: String, content: SavedSettings)?>(nil)
     private let needsRestart = Watched(false)
+    private let isResuming: Bool
     private let logger: Logger
 
-    package init(logger: Logger) { self.logger = logger }
+    /// - Parameter plan: the plan that the node had before it restarted itself. The file records a trial as failed.
+    package init(resuming plan: SettingsPlan?, logger: Logger) {
+        self.logger = logger
+        isResuming = plan != nil
+        if let plan { keep(plan) }
+    }
 
     package var plan: SettingsPlan { current.value }
     /// The content of the file.
@@ -36,7 +41,6 @@ package struct SettingsStore: Sendable {
 
     /// Returns the configuration with which the node starts. Blocks.
     package func starting(_ configuration: NodeConfiguration, rollouts: SettingsLayer?) -> NodeConfiguration {
-        needsRestart.update { $0 = false }
         load(for: configuration)
         beginFirstTrial(for: configuration)
         var layers = DistributedLayers(rollouts: rollouts, profile: plan.layers)
@@ -45,15 +49,12 @@ package struct SettingsStore: Sendable {
         return isPlain ? configuration : configuration.applying(layers)
     }
 
-    /// Reads the file for the first node of the process, and for one that has joined another site.
     private func load(for configuration: NodeConfiguration) {
-        let directory = configuration.node.dataDirectory
+        let saved = SavedSettings.read(for: configuration)
+        stored.update { $0 = (configuration.node.dataDirectory, saved) }
         let site = configuration.settingsOwner
         let hasChangedSite = site != nil && site != plan.saved.site
-        guard stored.value?.directory != directory || hasChangedSite else { return }
-        let saved = SavedSettings.read(for: configuration)
-        stored.update { $0 = (directory, saved) }
-        keep(SettingsPlan(saved, at: .now))
+        if !isResuming || hasChangedSite { keep(SettingsPlan(saved, at: .now)) }
     }
 
     /// A site's first settings are on trial from the start, without a probe.

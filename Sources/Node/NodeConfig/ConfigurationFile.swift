@@ -16,24 +16,21 @@ package enum ConfigurationFile {
     package static func load(
         _ path: String?, environment: [String: String] = ProcessInfo.processInfo.environment
     ) throws(ConfigurationError) -> (parsed: NodeConfiguration.Parsed, file: String?) {
+        let texts = try read(path, environment)
+        return (try texts.parse(), texts.file)
+    }
+
+    private static func read(_ path: String?, _ environment: [String: String]) throws(ConfigurationError)
+        -> ConfigurationTexts
+    {
         guard let file = find(path, environment) else {
-            return (
-                try NodeConfiguration.parse(
-                    "", environment: environment, enrollment: SiteEnrollment.readValid,
-                    client: ClientEnrollment.read
-                ).withSavedSettings(),
-                nil
-            )
+            return ConfigurationTexts(file: nil, main: "", dropIns: [], environment: environment)
         }
         let main = try text(of: file)
-        var dropIns: [(file: String, text: String)] = []
-        for name in try dropInFiles(of: file) { dropIns.append((name, try text(of: name))) }
-        return (
-            try NodeConfiguration.parse(
-                main, environment: completing(environment, for: file), file: file, dropIns: dropIns,
-                enrollment: SiteEnrollment.readValid, client: ClientEnrollment.read
-            ).withSavedSettings(), file
-        )
+        var dropIns: [ConfigurationTexts.DropIn] = []
+        for name in try dropInFiles(of: file) { dropIns.append(.init(file: name, text: try text(of: name))) }
+        return ConfigurationTexts(
+            file: file, main: main, dropIns: dropIns, environment: completing(environment, for: file))
     }
 
     /// Returns a configuration with only the data directory, which it finds even in files that are not valid.

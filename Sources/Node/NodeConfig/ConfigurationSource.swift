@@ -7,6 +7,7 @@ struct ConfigurationSource: Sendable {
     let document: ConfigurationDocument
     let file: String?
     let environment: [String: String]
+    var texts: ConfigurationTexts?
     var site = NodeMode.Site.absent
     /// Whether every distributable key applies, whatever the node's own settings say.
     var takesAllKeys = false

@@ -110,9 +110,12 @@ extension NodeConfiguration {
         enrollment: (String) throws(ConfigurationError) -> SiteEnrollment? = { _ in nil },
         client: (String) throws(ConfigurationError) -> ClientEnrollment? = { _ in nil }
     ) throws(ConfigurationError) -> Parsed {
+        let texts = ConfigurationTexts(
+            file: file, main: text, dropIns: dropIns.map { .init(file: $0.file, text: $0.text) },
+            environment: environment)
         let source = ConfigurationSource(
             document: try ConfigurationDocument(text, file: file, dropIns: dropIns), file: file,
-            environment: environment)
+            environment: environment, texts: texts)
         return try source.parse(DistributedLayers()) {
             (data: String) throws(ConfigurationError) -> NodeMode.Site in
             do throws(ConfigurationError) {

@@ -8,7 +8,7 @@ import Upstream
 /// A node that runs `LinkPlan` by a simulated clock, and the head office that answers it.
 struct SimulatedLink {
     enum Kind: Equatable {
-        case report, poll, fetchNames, pollNames, returnLists, fetchLists, restart
+        case report, poll, fetchNames, pollNames, returnLists, fetchLists, restart, askNeighbors
         case profile(ProfileOperation)
         case saveSettings, probeSettings, applySettings
     }
@@ -41,6 +41,8 @@ struct SimulatedLink {
     var profileFailure: String?
     var probeFailure: String?
     var needsRestart = false
+    /// What the site's other nodes say about their restarts.
+    var neighbors: [NeighborRestart] = []
     /// The operations that never end.
     var hangs: (Entry) -> Bool = { _ in false }
 
@@ -148,6 +150,8 @@ struct SimulatedLink {
             if begin(.profile(operation)) { send(.profile(perform(operation))) }
         case .settings(let operation):
             if let result = perform(operation) { send(.settings(result)) }
+        case .askNeighborsAboutRestart:
+            if begin(.askNeighbors) { send(.neighborsAnswered(neighbors)) }
         case .restart:
             _ = begin(.restart)
         case .measureHealth:

@@ -38,6 +38,9 @@ package struct SyncResponder: Responder {
         return .later {
             let (fields, environment) = (QueryFields(request.query), fleet.environment)
             do {
+                if isForMembers, !fields.values(RestartQuery.field).isEmpty {
+                    return Self.binary(try RestartQuery.answer(environment))
+                }
                 if isForMembers, let answer = try fleet.site.neighborhood.answer(fields.values) {
                     return Self.binary(answer)
                 }

@@ -109,7 +109,7 @@ struct SettingsEdit {
             from: scopes.layers(index.settings(of:)), to: layers(of: scopes))
         guard !keys.isEmpty, !sites.isEmpty else { return [] }
         return [
-            "the nodes restart at once to apply \(keys.joined(separator: ", ")), and refuse connections for a moment"
+            "the nodes of a site restart one after another to apply \(keys.joined(separator: ", ")), and each refuses connections for a moment"
         ]
     }
 

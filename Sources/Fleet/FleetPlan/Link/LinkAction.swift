@@ -19,7 +19,10 @@ package enum LinkAction: Sendable {
     case checkCertificate
     /// Results in `.settings`.
     case settings(SettingsOperation)
-    /// Restart the node within its process.
+    /// Ask the site's other nodes for their `LinkStatus.restart`, once this step's status is published. Results in
+    /// `.neighborsAnswered`.
+    case askNeighborsAboutRestart
+    /// Stop the node and start the program again with `LinkPlan.settings`.
     case restart
     /// Results in `.healthMeasured`.
     case measureHealth

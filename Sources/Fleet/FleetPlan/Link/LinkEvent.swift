@@ -18,6 +18,7 @@ package enum LinkEvent: Sendable {
     case uplink(Uplink, UplinkResult)
     case profile(ProfileResult)
     case settings(SettingsResult)
+    case neighborsAnswered([NeighborRestart])
     case namesPolled(Upstream)
 }
 

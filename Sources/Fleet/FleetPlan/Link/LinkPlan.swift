@@ -30,7 +30,7 @@ package struct LinkPlan: Sendable {
         profile = ProfilePlan(at: now)
     }
 
-    /// The only state that lasts across a restart of the node within its process.
+    /// The only state that lasts across `LinkAction.restart`.
     package var settings: SettingsPlan { trial.plan }
 
     /// - Parameter random: a random number from 0 to 1.
@@ -55,6 +55,7 @@ package struct LinkPlan: Sendable {
         var status = LinkStatus()
         status.uplinks = order
         status.settings = trial.report
+        status.restart = trial.restartStatus
         status.acceptedReports = acceptedReports
         status.rejections = rejections.byName
         for (uplink, plan) in uplinks {
@@ -97,6 +98,8 @@ package struct LinkPlan: Sendable {
             profile.take(result, &step)
         case .settings(let result):
             trial.take(result, &step)
+        case .neighborsAnswered(let neighbors):
+            trial.take(neighbors, &step)
         case .namesPolled(let parent):
             names.finishPoll(of: parent)
         }

@@ -32,6 +32,8 @@ package struct LinkStatus: Sendable, Equatable {
     package var rejections: [String: ListRejection] = [:]
     /// What the node has done with the settings of its profile. Nil unless it is enrolled.
     package var settings: SettingsReport?
+    /// A node whose link has not started yet may be in the middle of a restart.
+    package var restart = RestartStatus(.restarting)
     package var acceptedReports = 0
     package var problems: [Problem] = []
 

@@ -89,6 +89,8 @@ package struct SettingsView: Sendable {
     package var isEnrolled = false
     package var acceptsSettings = true
     package var sendsReports = true
+    /// Whether the site has other nodes, with which this one takes turns to restart.
+    package var hasNeighbors = false
     /// The profile's settings that are in effect.
     package var active: [SettingsLayer] = []
     /// The settings of the active rollouts.

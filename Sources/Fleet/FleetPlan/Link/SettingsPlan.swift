@@ -4,8 +4,8 @@ import Problems
 import Support
 
 /// Decides when a node tries the settings of its profile, keeps them or goes back
-/// (docs/sites.md).
-package struct SettingsPlan: Sendable {
+/// (docs/sites.md). A node that restarts itself hands the plan to the new program.
+package struct SettingsPlan: Sendable, Codable {
     enum Step: Equatable {
         /// Nil waits for the next event.
         case wait(Duration?)
@@ -19,7 +19,7 @@ package struct SettingsPlan: Sendable {
         case withdraw
     }
 
-    struct Trial: Sendable {
+    struct Trial: Sendable, Codable {
         let layers: [SettingsLayer]
         var start: ContinuousClock.Instant
         var hasContact = false
@@ -32,15 +32,21 @@ package struct SettingsPlan: Sendable {
     /// Why distributed settings are not in effect, as of the last call of `publish`.
     var problem: Problem?
     private(set) var trial: Trial?
-    /// Replaces the confirmed settings until the process ends, if the node does not start with them.
+    /// Replaces the confirmed settings until the node is stopped, if the node does not start with them.
     private var fallback: [SettingsLayer]?
     private var failedAt: ContinuousClock.Instant
     /// The first report since `failedAt`.
     private var firstContact: ContinuousClock.Instant?
+    /// True from a restart for settings until they are confirmed or no longer in effect.
+    var isRestarting = false
+    /// The settings that have failed after a restart, which the site's other nodes then do not try.
+    private(set) var restartFailure: RestartStatus.Failure?
 
     package init(_ saved: SavedSettings, at now: ContinuousClock.Instant) {
         self.saved = saved
         failedAt = now
+        // The settings may have crashed the node.
+        if saved.failure?.reason == SavedSettings.Failure.interrupted { noteRestartFailure() }
     }
 
     /// The settings to which the node goes back.
@@ -109,6 +115,7 @@ package struct SettingsPlan: Sendable {
     mutating func withdraw() {
         trial = nil
         saved.failure = nil
+        restartFailure = nil
     }
 
     /// Gives up the settings on trial, else all confirmed ones but the proxy, else the proxy too.
@@ -130,6 +137,13 @@ package struct SettingsPlan: Sendable {
     mutating func fail(_ reason: String, at now: ContinuousClock.Instant) {
         trial = nil
         saved.failure?.reason = reason
+        // A failure without a restart, such as that of a probe during an outage, says nothing about other nodes.
+        restartFailure = nil
+        if isRestarting { noteRestartFailure() }
         resume(at: now)
+    }
+
+    private mutating func noteRestartFailure() {
+        restartFailure = saved.failure.map { RestartStatus.Failure(digest: $0.digest, reason: $0.reason) }
     }
 }

@@ -18,6 +18,9 @@ struct SettingsTrial: Sendable {
         /// A node that sends no reports confirms its settings with another probe.
         case confirming
         case restoring
+        /// - Parameter keys: those that need the restart.
+        case askingNeighbors(RestartTurn, keys: [String])
+        case waitingForTurn(RestartTurn, keys: [String], until: ContinuousClock.Instant)
         case restarting
     }
 
@@ -35,6 +38,16 @@ struct SettingsTrial: Sendable {
         self.written = written
         self.plan.resume(at: now)
         report = self.plan.publish(view)
+    }
+
+    var restartStatus: RestartStatus {
+        var status = RestartStatus(plan.isRestarting ? .restarting : .idle, failure: plan.restartFailure)
+        switch state {
+        case .askingNeighbors(let turn, _), .waitingForTurn(let turn, _, _):
+            if turn.isClaiming { status.phase = .claiming }
+        default: break
+        }
+        return status
     }
 
     mutating func reconsider() {
@@ -65,11 +78,11 @@ struct SettingsTrial: Sendable {
         case (.probing, _):
             step.add(.settings(.apply(plan.layers)))
             state = .applying
-        case (.applying, .needsRestart(let keys)), (.restoring, .needsRestart(let keys)):
-            let list = keys.joined(separator: ", ")
-            step.add(.log(.notice, "restarting to apply the head office's settings: \(list)"))
-            step.add(.restart)
-            state = .restarting
+        case (.applying, .needsRestart(let keys)):
+            state = beginTurn(for: keys, &step)
+        case (.restoring, .needsRestart(let keys)):
+            // The neighbors still wait for this node.
+            state = restart(for: keys, &step)
         case (.applying, .succeeded):
             plan.resume(at: step.now)
             state = .deciding
@@ -82,13 +95,17 @@ struct SettingsTrial: Sendable {
             state = .waiting(until: step.now + .seconds(10))
         case (.restoring, .succeeded):
             state = .deciding
-        case (.deciding, _), (.waiting, _), (.restarting, _):
+        case (.deciding, _), (.waiting, _), (.askingNeighbors, _), (.waitingForTurn, _), (.restarting, _):
             break
         }
     }
 
     /// - Returns: whether the head office needs a report about the settings.
     mutating func advance(_ step: inout LinkStep) -> Bool {
+        if case .waitingForTurn(let turn, let keys, let end) = state, step.hasReached(end) {
+            step.add(.askNeighborsAboutRestart)
+            state = .askingNeighbors(turn, keys: keys)
+        }
         var hasNews = false
         while needsDecision(&step) {
             plan.saved.rollouts = step.view.settings.rollouts
@@ -99,6 +116,7 @@ struct SettingsTrial: Sendable {
             }
             if publish(&step) { hasNews = true }
             state = decide(&step)
+            if case .waiting = state, plan.trial == nil { plan.isRestarting = false }
         }
         return hasNews
     }
@@ -162,6 +180,50 @@ struct SettingsTrial: Sendable {
             step.add(.log(.warning, "some of the head office's settings have \(detail)"))
         }
         return report != previous || plan.problem != previousProblem
+    }
+
+    // MARK: restarts
+
+    private mutating func beginTurn(for keys: [String], _ step: inout LinkStep) -> State {
+        guard step.view.settings.hasNeighbors, !plan.isRestarting else { return restart(for: keys, &step) }
+        let digest = SettingsLayer.digest(of: plan.layers)
+        // Two nodes on which the settings have failed must not keep each other from retrying.
+        let isRetry = plan.restartFailure?.digest == digest
+        let timeout = plan.timeout(interval: step.view.interval)
+        let turn = RestartTurn(digest: isRetry ? nil : digest, timeout: timeout, at: step.now)
+        return .waitingForTurn(turn, keys: keys, until: step.now)
+    }
+
+    mutating func take(_ neighbors: [NeighborRestart], _ step: inout LinkStep) {
+        guard case .askingNeighbors(var turn, let keys) = state else { return }
+        let offered = step.view.settings.offered ?? plan.layers
+        let isOffered = SettingsLayer.digest(of: offered) == SettingsLayer.digest(of: plan.layers)
+        guard isOffered, step.view.settings.acceptsSettings else {
+            state = withdraw()
+            return
+        }
+        let awaited = turn.awaited
+        switch turn.next(after: neighbors, at: step.now) {
+        case .restart:
+            state = restart(for: keys, &step)
+        case .askAgain(let pause):
+            if let name = turn.awaited, name != awaited {
+                step.add(
+                    .log(.notice, "waiting for \(name) before restarting for the head office's settings"))
+            }
+            state = .waitingForTurn(turn, keys: keys, until: step.now + pause)
+        case .giveUp(let reason):
+            plan.fail(reason, at: step.now)
+            state = .deciding
+        }
+    }
+
+    private mutating func restart(for keys: [String], _ step: inout LinkStep) -> State {
+        let list = keys.joined(separator: ", ")
+        step.add(.log(.notice, "restarting to apply the head office's settings: \(list)"))
+        step.add(.restart)
+        plan.isRestarting = true
+        return .restarting
     }
 
     // MARK: the file

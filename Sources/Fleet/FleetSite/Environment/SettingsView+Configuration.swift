@@ -8,6 +8,7 @@ extension SettingsView {
         isEnrolled = configuration.enrollment != nil || configuration.clientEnrollment != nil
         acceptsSettings = configuration.fleet.acceptsSettings
         sendsReports = configuration.fleet.reports
+        hasNeighbors = (configuration.siteProfile?.site.nodes.count ?? 0) > 1
         active = distributed.layers.profile
         rollouts = distributed.layers.rollouts
         defect = distributed.problem

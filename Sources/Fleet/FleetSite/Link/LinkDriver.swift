@@ -51,8 +51,7 @@ struct LinkDriver {
                     publish()
                     for action in step.actions { perform(action, in: &group) }
                     reporter.neighbors.exchange.refresh()
-                    // Much of the view changes without an event.
-                    nextTick = clock.now + min(environment.settings.interval, .seconds(1))
+                    nextTick = clock.now + tickInterval
                     if let deadline = step.deadline { nextTick = min(nextTick, deadline) }
                 }
             }
@@ -64,8 +63,19 @@ struct LinkDriver {
 
     // MARK: events
 
+    /// Much of the view changes without an event, except on a node that has no other node to talk to.
+    private var tickInterval: Duration {
+        let current = environment
+        let isAlone = current.node.cluster == nil && current.parents.isEmpty && !current.isClientNode
+        if isAlone { return .seconds(3600) }
+        return PeriodicTask.timeout(
+            min(current.settings.interval, .seconds(1)), clock: current.clock.monotonic)
+    }
+
     private func watchNode(in group: inout DiscardingTaskGroup) {
-        group.addTask { [reporter] in await reporter.neighborhood.run { reporter.link.wake() } }
+        if environment.node.cluster != nil {
+            group.addTask { [reporter] in await reporter.neighborhood.run { reporter.link.wake() } }
+        }
         group.addTask { [reporter] in
             var seen = reporter.agent.progress.value.changes
             while let progress = try? await reporter.agent.progress.wait(until: { $0.changes != seen }) {
@@ -171,6 +181,10 @@ struct LinkDriver {
                 do { return .settings(try await host.perform(operation)) } catch {
                     return .settings(.failed("\(error)"))
                 }
+            }
+        case .askNeighborsAboutRestart:
+            start(.settings, in: &group) { [environment] in
+                .neighborsAnswered(await RestartQuery.askNeighbors(environment))
             }
         case .restart:
             host.restart()

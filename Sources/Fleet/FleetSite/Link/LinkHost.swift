@@ -26,7 +26,7 @@ package protocol LinkHost: Sendable {
 
     /// The plan with which the node has started, and the content of its file.
     var settings: (plan: SettingsPlan, written: SavedSettings) { get }
-    /// Keeps the plan for the next node of this process.
+    /// Keeps the plan for a restart.
     func keep(_ plan: SettingsPlan)
     func perform(_ operation: SettingsOperation) async throws -> SettingsResult
     func restart()

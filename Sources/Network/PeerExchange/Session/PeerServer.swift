@@ -84,7 +84,7 @@ package final class PeerServer: Sendable {
 
     package func stop() async {
         try? await channel.close()
-        // After a restart within the process, an open session would still answer from the closed store.
+        // An open session would go on answering after the store has closed.
         sessions.dropAll()
     }
 

@@ -51,21 +51,31 @@ package struct KubernetesMembership: Sendable {
     }
 
     /// Joins before the cluster services start. A node that is already a member does not wait for the API.
-    package func prepare(applying pending: Change?) async {
-        var change = pending
-        if change == nil, usesSecret, !files.isJoined { change = await poll(nil, timeout: .seconds(3)) }
+    /// - Parameter failure: why `save` has failed before the node restarted.
+    package func prepare(after failure: String?) async {
+        var failure = failure
+        if failure == nil {
+            let change = usesSecret && !files.isJoined ? await poll(nil, timeout: .seconds(3)) : nil
+            failure = await save(change)
+        }
+        guard let failure else { return }
+        failedToJoin.update { $0 = true }
+        report(Problem(.clusterJoinFailed, ["reason": failure]))
+    }
+
+    /// Saves a membership while the cluster services are not running.
+    /// - Returns: the reason if that fails.
+    package func save(_ change: Change?) async -> String? {
         do {
-            try await StateFile.onThread { [change] in
+            try await StateFile.onThread {
                 if mode.list != nil {
                     try files.removeIfGenerated()
                 } else if let change {
                     try apply(change)
                 }
             }
-        } catch {
-            failedToJoin.update { $0 = true }
-            report(Problem(.clusterJoinFailed, ["reason": "\(error)"]))
-        }
+            return nil
+        } catch { return "\(error)" }
     }
 
     /// Keeps the Secret, the certificate and the seeds current.

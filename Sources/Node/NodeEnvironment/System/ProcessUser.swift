@@ -30,22 +30,15 @@ package enum ProcessUser {
     /// Call it before any thread starts, because threads inherit the setting.
     package static func keepFileAccess() {
         guard geteuid() == 0 else { return }
-        let (setSecureBits, noSetuidFixup): (Int32, UInt) = (28, 1 << 2)
+        let noSetuidFixup: UInt = 1 << 2
         // If this fails, the command reports each file that the node's user cannot open.
-        control(setSecureBits, noSetuidFixup)
+        ProcessControl.setSecureBits.call(noSetuidFixup)
     }
 
     /// Keeps the service's capability to listen on port 443 from the programs that this process runs. Call it before
     /// any thread starts.
     package static func clearAmbientCapabilities() {
-        let (ambient, clearAll): (Int32, UInt) = (47, 4)
-        control(ambient, clearAll)
-    }
-
-    /// Calls prctl(2), which Swift does not import because it is variadic.
-    private static func control(_ option: Int32, _ argument: UInt) {
-        typealias Control = @convention(c) (Int32, UInt, UInt, UInt, UInt) -> Int32
-        guard let prctl = dlsym(nil, "prctl") else { return }
-        _ = unsafeBitCast(prctl, to: Control.self)(option, argument, 0, 0, 0)
+        let clearAll: UInt = 4
+        ProcessControl.ambientCapabilities.call(clearAll)
     }
 }

@@ -16,6 +16,7 @@ package struct ServiceManager: Sendable {
     }
 
     package func ready() { notify("READY=1\nSTATUS=serving\n") }
+    package func restarting() { notify("STATUS=restarting\n") }
     package func stopping() { notify("STOPPING=1\nSTATUS=finishing the responses in progress\n") }
 
     /// Sends without blocking, so that an unresponsive service manager cannot stall the node.

@@ -10,6 +10,8 @@ package final class RecentLog: Sendable {
     private struct State {
         /// Whole lines, each with its line feed.
         var lines: [UInt8] = []
+        /// The lines from before a restart, until `persist` takes them in place of those in the file.
+        var restored: [UInt8]?
         var writer: LineWriter?
         /// When each message was last written to the file, by its hash.
         var written: [Int: ContinuousClock.Instant] = [:]
@@ -28,7 +30,7 @@ package final class RecentLog: Sendable {
 
     /// The lines, oldest first and without their line feeds.
     package var lines: [String] {
-        state.withLock { $0.lines }.split(separator: Self.lineFeed).map {
+        state.withLock { ($0.restored ?? []) + $0.lines }.split(separator: Self.lineFeed).map {
             String(decoding: $0, as: UTF8.self)
         }
     }
@@ -57,6 +59,11 @@ package final class RecentLog: Sendable {
         writer?.append(line)
     }
 
+    /// Takes the lines that the node had before it restarted itself, which the file lacks if the disk is full.
+    package func restore(_ lines: [String]) {
+        state.withLock { $0.restored = lines.flatMap { Array($0.utf8) + [Self.lineFeed] } }
+    }
+
     /// Loads the lines of earlier runs, and writes to the file from now on. Later calls do nothing. Blocks.
     package func persist(to path: String) {
         guard state.withLock({ $0.writer == nil }), let sink = try? FileSink(path: path) else { return }
@@ -72,7 +79,7 @@ package final class RecentLog: Sendable {
         let writer = LineWriter(name: "recent-log", limit: 512, sink: sink)
         state.withLock { [earlier] state in
             if !state.lines.isEmpty { writer.append(state.lines) }
-            state.lines = earlier + state.lines
+            state.lines = (state.restored.take() ?? earlier) + state.lines
             Self.trim(&state.lines)
             state.writer = writer
         }
