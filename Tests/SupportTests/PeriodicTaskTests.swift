@@ -1,6 +1,7 @@
 import ServerTesting
-import Support
 import Testing
+
+@testable import Support
 
 @Suite("Periodic tasks", .timeLimit(.minutes(5)))
 struct PeriodicTaskTests {
@@ -23,6 +24,14 @@ struct PeriodicTaskTests {
         task.cancel()
         await task.value
         #expect(runs.value == initialRuns + 1)
+    }
+
+    @Test(arguments: [
+        (1000, 3, 1000), (1000, 700, 1600), (2000, 1003, 2803), (60_000, 1500, 60_000), (300, 7, 307),
+    ])
+    func regularDelaysMoveTowardsSharedWakeUps(delay: Int, start: Int, end: Int) {
+        let next = PeriodicTask.nextRun(after: .milliseconds(delay), from: .milliseconds(start))
+        #expect(next == .milliseconds(end))
     }
 
     @Test func waitsForReturnedDelayFromEndOfRunAndStopsAtNil() async throws {
