@@ -190,6 +190,7 @@ package final class Node: Sendable {
                 "failed to create the socket for edgenode commands; they use a loopback port until the node restarts",
                 metadata: ["reason": "\(error)"])
         }
+        await parts.restoreTagsOfRollouts()
         let control = try await listen(
             controlSettings, try reloader.controlResponder(), metrics: HTTPServerMetrics(), accessLog: nil)
         // A response takes about as much CPU time as 10 kB of a body.

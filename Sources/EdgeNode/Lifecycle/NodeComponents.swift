@@ -225,6 +225,8 @@ final class NodeComponents: Sendable {
     }
     var names: NameLearner { persistent.names }
 
+    func restoreTagsOfRollouts() async { await fleet.service.site.restoreTags() }
+
     /// Returns the current content endpoints, or nil if they still use `table` as their inherited
     /// names.
     func successor(of table: NameTable) -> ContentEndpoints? {

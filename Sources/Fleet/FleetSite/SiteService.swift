@@ -43,7 +43,7 @@ package final class SiteService: Sendable {
         let runs = RunLedger(
             directory: directory, records: records, library: library, clientNodes: clientNodes.table,
             follower: follower, environment)
-        agent = SiteAgent(library, records, environment, logger: logger)
+        agent = SiteAgent(library, records, runs: runs, environment, logger: logger)
         reporter = Reporter(
             library, agent: agent, runs: runs, table: table, clientNodes: clientNodes.table, environment,
             logger: logger)
@@ -83,6 +83,11 @@ package final class SiteService: Sendable {
 
     package var neighborhood: Neighborhood { reporter.neighborhood }
     package var diagnostics: SiteDiagnostics { reporter.diagnostics }
+
+    /// Must be called before the node serves its first pull.
+    package func restoreTags() async {
+        if !environment.value.isClientNode { await agent.restoreTags() }
+    }
 
     /// Runs until the task is cancelled.
     package func run(
@@ -190,6 +195,20 @@ package final class SiteService: Sendable {
     /// On a client node, only runners wait for windows.
     private var hasWindows: Bool { !environment.value.isClientNode || !reporter.runs.runs.value.isEmpty }
 
+    /// The faults of the active revisions, except for those that the state of their rollout shows as its failure.
+    private var faults: [Problem] {
+        let faults = agent.progress.value.faults
+        guard !faults.isEmpty else { return [] }
+        let entries = progress
+        return faults.sorted { $0.key < $1.key }.compactMap { name, reason in
+            guard entries[name]?.detail != reason, let active = records.records.value[name]?.active else {
+                return nil
+            }
+            return Problem(
+                .activeRevisionFaulty, subject: name, ["revision": "\(active.revision)", "reason": reason])
+        }
+    }
+
     private func watchRollouts() {
         // `site.problems` does not repeat failed rollouts.
         logger.problems.watch(.node("rollouts")) { [weak self] in
@@ -198,6 +217,7 @@ package final class SiteService: Sendable {
         logger.problems.watch(.site("rollouts")) { [weak self] in
             self?.progress.flatMap { name, progress in progress.otherProblems(of: name) } ?? []
         }
+        logger.problems.watch(.site("active revisions")) { [weak self] in self?.faults ?? [] }
         logger.problems.watch(.site("time zone")) { [weak self] in
             guard let self, hasWindows, let zone = environment.value.timeZone,
                 FleetClock.rules(of: zone) == nil

@@ -102,9 +102,13 @@ extension ProblemCode {
         "platform_omitted", .error,
         summary: "a rollout lacks a platform of the clients",
         text: "rollout {rollout} lacks the clients' platform {platform} ({reason})",
-        remedy: "fix that cause, or to choose the platforms, set fleet.platforms",
+        remedy: """
+            fix that cause, or exclude these devices with an [[access.rule]]; to choose the platforms, set \
+            fleet.platforms
+            """,
         siteRemedy: """
-            fix that cause, or to choose the platforms, run at the head office: \
+            fix that cause, or exclude these devices with an [[access.rule]]; to choose the platforms, run at \
+            the head office: \
             edgenode site config {site:shell} --set 'fleet.platforms=["PLATFORM", ...]'
             """)
 

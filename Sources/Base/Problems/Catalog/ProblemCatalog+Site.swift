@@ -2,7 +2,8 @@ extension ProblemCatalog {
     static let site = Section(
         title: "Rollouts and kept images",
         codes: [
-            .rolloutFailed, .rolloutRunFailed, .rolloutSettingsFailed, .timeZoneUnknown, .deltasLackSpace,
+            .rolloutFailed, .activeRevisionFaulty, .rollbackTargetIncomplete, .rolloutRunFailed,
+            .rolloutSettingsFailed, .timeZoneUnknown, .deltasLackSpace,
             .deltasLackMemory, .deltasLackEncoder, .deltasLackBase, .deltasQueueFull, .deltasFailed,
             .rolloutListCorrupt, .rolloutRecordsCorrupt, .runRecordsCorrupt, .keepImageMissing,
             .keepImageNeedsLogin, .keepImageNotGranted, .keepImageRefused, .keepTagDeleted,
@@ -21,6 +22,22 @@ extension ProblemCode {
             to compare with other sites, run edgenode rollout status {subject:shell} at the head office; if a \
             runner's program has failed, edgenode rollout run {subject:shell} --retry starts it again
             """)
+
+    package static let activeRevisionFaulty = ProblemCode(
+        "active_revision_faulty", .error,
+        summary: "clients may be unable to pull the active revision of a rollout",
+        text: "rollout {subject}: clients may be unable to pull the active revision {revision}: {reason}",
+        remedy: "the node keeps repairing and checking the revision; if this lasts, run edgenode doctor",
+        siteRemedy: """
+            the node keeps repairing and checking the revision; if this lasts, run edgenode site doctor \
+            {site:shell} at the head office
+            """)
+
+    package static let rollbackTargetIncomplete = ProblemCode(
+        "rollback_target_incomplete", .warning,
+        summary: "a rollback would need the link",
+        text: "rollout {subject}: revision {revision}, to which a rollback returns, is incomplete: {reason}",
+        remedy: "fix that cause; the node tries again within an hour")
 
     package static let rolloutRunFailed = ProblemCode(
         "rollout_run_failed", .error,

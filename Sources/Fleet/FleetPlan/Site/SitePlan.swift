@@ -1,26 +1,26 @@
-import Bandwidth
 import FleetModel
-import Gossip
-import Support
 
-/// Decides the steps of one attempt to bring a rollout onto a node. It does no I/O and reads no clock.
+/// Decides the steps of one attempt to bring the newest revision of a rollout onto a node. It does no I/O and reads no
+/// clock. `KeepPlan` looks after the revision once it is active.
 ///
-/// Content is held before it is fetched, and the tags switch only when all of it is stored and checked. An attempt may
-/// end after any step, as in a power cut, and the next one starts from what is stored.
-package struct SitePlan: Sendable {
+/// Content is held before it is fetched, and a revision becomes active only when all of it is stored and checked. An
+/// attempt may end after any step, as in a power cut, and the next one starts from what is stored.
+package struct SitePlan: RolloutPlan {
     /// Why a revision is installed.
     private enum Purpose: Equatable {
         case newest
         /// This node is behind the last released revision, and cannot get the candidate yet.
         case released(thenNewest: Bool)
-        /// This node stays at its revision for the given reason, and keeps it complete.
-        case active(RolloutProgress)
     }
 
     /// What is decided when the queued steps are done.
     private enum Stage {
-        case start, survey, space, fetch, verification, activation
-        case spaceWithoutPrevious(fitsWithPrevious: Bool)
+        case start, choice, untargeted, checks, survey
+        case download(DownloadPlan)
+        case verification, holding
+        /// The contents were held before the activation.
+        case activation(replacing: [Rollout.Content])
+        case end
     }
 
     /// The result of an attempt that has applied the revision's settings ahead of its content.
@@ -30,90 +30,116 @@ package struct SitePlan: Sendable {
     private let rollout: Rollout
     private let isInitial: Bool
     private var view: SiteView
-    private var installed: InstalledRollout?
     private var revision: Rollout
     private var purpose = Purpose.newest
     private var stage = Stage.start
     private var queue: [Step] = []
     private var survey = Survey()
-    private var space = Space(forContent: 0, besideDeltas: 0)
+    private var standing = SharedTags.Standing()
 
     /// - Parameter isInitial: whether the rollout is older than this machine, and has not been installed yet.
-    package init(_ rollout: Rollout, installed: InstalledRollout?, isInitial: Bool, _ view: SiteView) {
+    package init(_ rollout: Rollout, isInitial: Bool, _ view: SiteView) {
         self.rollout = rollout
         self.isInitial = isInitial
-        self.installed = installed
         self.view = view
         revision = rollout
     }
 
-    /// Makes this attempt only complete the active revision and point the tags at it, after a local rollback.
-    package mutating func restoreActive() { stay(RolloutProgress(.rolledBack)) }
-
     /// Makes this attempt only release what the node keeps of the rollout.
     package mutating func release() { release(finishing: RolloutProgress(.untargeted)) }
 
-    /// Returns the next step.
+    /// Returns the next step. The result `complete` means that the newest revision is active.
     /// - Parameter outcome: that of the last step, or `done` at the start.
     package mutating func next(after outcome: Outcome, _ view: SiteView) -> Step {
         self.view = view
         switch outcome {
-        case .done: break
+        case .done, .space, .gains: break
         case .survey(let survey): self.survey = survey
-        case .space(let space): self.space = space
+        case .tags(let standing): self.standing = standing
         case .failed(let reason): fail(reason)
         case .denied(let reason): applySettingsEarly(orFail: reason)
         }
         while queue.isEmpty {
             switch stage {
             case .start: start()
-            case .survey: planFetch()
-            case .space: makeRoom()
-            case .spaceWithoutPrevious(let fits): dropPrevious(fitsWithPrevious: fits)
-            case .fetch: if survey.isComplete { verify() } else { waitForWindow() }
-            case .verification: if isDue(revision) { activate() } else { waitForWindow() }
-            case .activation: complete()
+            case .choice: chooseRevision()
+            case .untargeted: keepOrReleaseUntargeted()
+            case .checks: startSurvey()
+            case .survey: startDownload()
+            case .download(var download):
+                let decision = download.next(after: outcome, view)
+                stage = .download(download)
+                follow(decision)
+            case .verification: holdForActivation()
+            case .holding: activate()
+            case .activation(let replaced): switchTags(replacing: replaced)
+            case .end: end(with: RolloutProgress(.complete))
             }
         }
         return queue.removeFirst()
     }
 
-    /// Returns what to report for the progress of the revision that is being installed, or nil for nothing.
     package func report(of progress: RolloutProgress) -> RolloutProgress? {
-        switch purpose {
-        case .newest: return progress
-        case .active: return nil
-        case .released:
-            // The state stays `waiting`, because it refers to the candidate.
-            let state = progress.label + (progress.detail.map { " \($0)" } ?? "")
-            return RolloutProgress(
-                .waiting, "for the canary sites; released revision \(revision.revision): \(state)")
-        }
+        guard purpose != .newest else { return progress }
+        // The state stays `waiting`, because it refers to the candidate.
+        let state = progress.label + (progress.detail.map { " \($0)" } ?? "")
+        return RolloutProgress(
+            .waiting, "for the canary sites; released revision \(revision.revision): \(state)")
+    }
+
+    package func mayDownload(_ view: SiteView) -> Bool { view.isOpen(schedule(of: revision)?.delivery.hours) }
+
+    // MARK: the record
+
+    /// The saved record, with the results of the programs so far. Both can change during a long download.
+    private var installed: InstalledRollout? {
+        var record = view.records[rollout.name]
+        record?.noteRuns(view.runs)
+        return record
+    }
+
+    private var kept: [Rollout.Content] { view.records[rollout.name]?.contents ?? [] }
+
+    private mutating func save(_ record: InstalledRollout?) {
+        if record != view.records[rollout.name] { queue.append(.save(record)) }
     }
 
     // MARK: choosing the revision
 
-    private var isNewMachine: Bool { installed == nil && isInitial }
+    private var isNewMachine: Bool { view.records[rollout.name] == nil && isInitial }
+    private var isRejected: Bool { installed?.rejected == rollout.content }
+    private var awaitsCanaries: Bool { !rollout.promoted && !rollout.isCanary(view.site) }
 
     /// The released revision, if the newest one is a candidate and this node is behind both.
     private var missingRelease: Rollout? {
-        guard !rollout.promoted, let released = rollout.releasedRevision, released.targets(view.site),
+        guard !rollout.promoted, var released = rollout.releasedRevision, released.targets(view.site),
             released.id > installed?.active.id ?? 0, released.content != installed?.rejected
         else { return nil }
+        released.withdrawn = rollout.withdrawn
         return released
     }
 
     private mutating func start() {
-        func advice(_ verb: String) -> String { "`edgenode rollout \(verb)`" }
         if rollout.removed {
             queue = [.endFirstInstall]
-            release()
-        } else if !rollout.targets(view.site) {
-            reportAndStay(.untargeted, "release its content with \(advice("remove")) on \(view.name)")
-        } else if installed?.rejected == rollout.content {
-            reportAndStay(.rolledBack, "an operator ran \(advice("rollback")) on \(view.name)")
-        } else if !rollout.promoted, !rollout.isCanary(view.site) {
-            guard let missingRelease else { return reportAndStay(.waiting, "for the canary sites") }
+            return release()
+        }
+        var record = installed
+        record?.review(rollout, at: view.site)
+        if isRejected || awaitsCanaries || !rollout.targets(view.site) { record?.earlySettings = nil }
+        save(record)
+        stage = .choice
+    }
+
+    private mutating func chooseRevision() {
+        if !rollout.targets(view.site) {
+            guard installed != nil else { return release() }
+            queue = [.switchTags(of: kept)]
+            stage = .untargeted
+        } else if isRejected {
+            stay(RolloutProgress(.rolledBack, "an operator ran `edgenode rollout rollback` at the site"))
+        } else if awaitsCanaries {
+            guard let missingRelease else { return stay(RolloutProgress(.waiting, "for the canary sites")) }
             install(missingRelease, for: .released(thenNewest: false))
         } else if isNewMachine, !isDue(rollout), let missingRelease {
             install(missingRelease, for: .released(thenNewest: true))
@@ -122,178 +148,155 @@ package struct SitePlan: Sendable {
         }
     }
 
-    private mutating func reportAndStay(_ state: RolloutProgress.State, _ reason: String) {
-        let progress = RolloutProgress(state, reason)
-        queue.append(.report(progress))
-        stay(progress)
+    /// Without the rollout's tags, the clients would get the parent's, which may point to builds that are not released.
+    private mutating func keepOrReleaseUntargeted() {
+        if standing.isTakenOver { return release() }
+        let reason =
+            "it is served until another rollout needs its tags or its space; "
+            + "to release it now, run `edgenode rollout remove` on \(view.name)"
+        stay(RolloutProgress(.untargeted, reason))
     }
 
     private mutating func stay(_ progress: RolloutProgress) {
-        guard let installed else { return release(finishing: progress) }
-        install(installed.active, for: .active(progress))
+        queue += [.hold(kept, pending: nil), .finish(progress)]
     }
 
+    /// The tags that other rollouts share return to them before the holds end.
     private mutating func release(finishing progress: RolloutProgress) {
-        queue += [.save(nil), .hold([], pending: nil), .finish(progress)]
+        if installed != nil { queue += [.save(nil), .switchTags(of: kept)] }
+        queue += [.hold([], pending: nil), .finish(progress)]
     }
 
     // MARK: windows
 
-    /// A new machine has nothing to serve, so it installs a released revision at any time.
-    private func window(of revision: Rollout) -> WeekHours? {
-        isNewMachine && revision.promoted ? nil : revision.delivery.hours
+    /// Returns the revision if its window applies. A new machine has nothing to serve, so it installs a released revision at
+    /// any time.
+    private func schedule(of revision: Rollout) -> Rollout? {
+        isNewMachine && revision.promoted ? nil : revision
     }
-
-    /// Whether the window allows a revision's content to be downloaded now.
-    package func mayDownload(_ revision: Rollout) -> Bool { view.isOpen(window(of: revision)) }
 
     /// Whether the window allows a revision to be activated now.
     private func isDue(_ revision: Rollout) -> Bool {
-        installed?.active.content == revision.content || mayDownload(revision)
+        installed?.active.content == revision.content || view.isOpen(schedule(of: revision)?.delivery.hours)
     }
-
-    private var windowDetail: String { "for the window \(revision.delivery.window ?? "")" }
-
-    private mutating func waitForWindow() { end(with: survey.progress(.waiting, windowDetail)) }
 
     // MARK: installing
 
     /// Until a new machine has its own tags, its clients get the parent's, which point to the candidate or to the build
     /// that was rolled back.
-    private var switchesEarly: Bool { isNewMachine && (revision != rollout || revision.restores != nil) }
-
-    /// The nodes of a zone agree on the replicas by ranking those that are up.
-    private var isReplica: Bool {
-        guard let count = revision.delivery.replicas else { return true }
-        func rank(_ node: NodeID) -> Digest { Digest(of: node.bytes + revision.name.utf8) }
-        return view.neighbors.count { rank($0) < rank(view.node) } < count
-    }
-
-    /// The active revision and the previous one, which stays for a rollback.
-    private var kept: [Rollout.Content] { installed?.contents ?? [] }
+    private var switchesEarly: Bool { isNewMachine && (purpose != .newest || revision.restores != nil) }
 
     private mutating func install(_ next: Rollout, for purpose: Purpose) {
         revision = next
         self.purpose = purpose
+        if installed?.active.content == revision.content {
+            countTransfer(plainBytes: 0)
+            stage = .verification
+            return
+        }
+        // A rollback wins over an operator's pin.
+        if revision.restores == nil { queue.append(.check(.pins, revision)) }
+        if view.acceptsSettings, revision.content.settings != nil {
+            queue.append(.check(.settings, revision))
+        }
+        queue.append(.check(.policy, revision))
+        stage = .checks
+    }
+
+    private mutating func startSurvey() {
         let content = revision.content
-        queue.append(.check(.tags, content))
-        if view.acceptsSettings, content.settings != nil { queue.append(.check(.settings, content)) }
-        if revision == rollout || revision != installed?.active { queue.append(.check(.policy, content)) }
         queue.append(switchesEarly ? .hold([content], pending: nil) : .hold(kept, pending: content))
         queue.append(.survey(revision))
-        if switchesEarly { queue.append(.switchTags(content)) }
+        if switchesEarly { queue.append(.switchTags(of: [content], activating: revision)) }
         stage = .survey
     }
 
-    private mutating func planFetch() {
-        if revision == rollout, installed?.active.id != revision.id {
-            queue.append(.countTransfer(revision, plainBytes: isReplica ? survey.neededBytes : 0))
+    private mutating func countTransfer(plainBytes: Int64) {
+        guard purpose == .newest, installed?.active.id != revision.id else { return }
+        queue.append(.countTransfer(revision, plainBytes: plainBytes))
+    }
+
+    private mutating func startDownload() {
+        countTransfer(plainBytes: view.isReplica(of: revision) ? survey.neededBytes : 0)
+        stage = .download(DownloadPlan(revision, survey, inWindowOf: schedule(of: revision), list: rollout))
+    }
+
+    private mutating func follow(_ decision: DownloadPlan.Decision) {
+        switch decision {
+        case .perform(let step): queue = [step]
+        case .stored: verify()
+        case .waiting(let progress): end(with: progress)
+        case .lacksSpace(let reason): queue = [.hold(kept, pending: nil), failure(reason)]
         }
-        if !survey.isComplete, isReplica {
-            queue.append(.measureSpace)
-            stage = .space
-        } else if survey.isComplete || survey.isAtNeighbors {
-            verify()
-        } else {
-            end(with: RolloutProgress(.waiting, "for the nodes of this site that store the content"))
-        }
     }
 
-    private var contentFits: Bool { survey.neededBytes <= space.forContent }
-    private var deltasFit: Bool { survey.neededBytes <= space.besideDeltas }
-
-    private mutating func makeRoom() {
-        if contentFits, deltasFit { return fetch() }
-        guard let installed, installed.previous != nil else { return keepPrevious(fits: contentFits) }
-        queue += [.hold([installed.active.content], pending: revision.content), .measureSpace]
-        stage = .spaceWithoutPrevious(fitsWithPrevious: contentFits)
-    }
-
-    /// Gives up the previous revision if only that makes room for the content, or for the temporary files of its deltas.
-    private mutating func dropPrevious(fitsWithPrevious: Bool) {
-        guard contentFits, deltasFit || !fitsWithPrevious else { return keepPrevious(fits: fitsWithPrevious) }
-        installed?.previous = nil
-        queue.append(.save(installed))
-        fetch()
-    }
-
-    /// If just the content fits, the rollout continues, and reports the layers that cross whole.
-    private mutating func keepPrevious(fits: Bool) {
-        queue.append(.hold(kept, pending: fits ? revision.content : nil))
-        if fits { return fetch() }
-        let (needed, available) = ((survey.neededBytes >> 20) + 1, space.forContent >> 20)
-        queue.append(
-            failure(
-                "not enough space: needs \(needed) MiB, has \(available) MiB; raise store.capacity or free disk space"
-            ))
-    }
-
-    private mutating func fetch() {
-        guard mayDownload(revision) else { return waitForWindow() }
-        queue.append(.fetch(revision, during: window(of: revision)))
-        stage = .fetch
-    }
-
+    /// Content that the node holds has got its attachments before, so a rollback to it needs no network.
     private mutating func verify() {
-        let content = revision.content
-        if installed?.active.content != content {
-            queue += [.fetchAttachments(content), .check(.requirements, content)]
-            if survey.lacksForeignLayers, isReplica, mayDownload(revision) {
-                queue.append(.fetchForeignLayers(during: window(of: revision)))
+        if !kept.contains(revision.content) {
+            queue += [.fetchAttachments(revision.content), .check(.requirements, revision)]
+            if survey.lacksForeignLayers, view.isReplica(of: revision), mayDownload(view) {
+                queue.append(.fetchForeignLayers(during: schedule(of: revision)?.delivery.hours))
             }
         }
-        queue.append(.check(.checksums, content))
+        queue.append(.check(.checksums, revision))
         stage = .verification
     }
 
-    /// A held tag is never revalidated, so it keeps the digest that is set here.
-    private mutating func activate() {
-        queue += [.hold(kept + [revision.content], pending: nil), .switchTags(revision.content)]
-        let isFirstInstall = isNewMachine && revision.promoted
-        installed = InstalledRollout(activating: revision, isNewest: revision == rollout, after: installed)
-        if isFirstInstall { installed?.isFirstInstall = true }
-        queue += [.save(installed), .endFirstInstall, .hold(kept, pending: nil)]
-        if purpose == .newest { queue.append(.check(.clients, revision.content)) }
-        stage = .activation
+    /// A held tag is never revalidated, so it keeps the digest that is set next.
+    private mutating func holdForActivation() {
+        guard isDue(revision) else { return end(with: survey.waiting(forWindowOf: revision)) }
+        if !kept.contains(revision.content) { queue = [.hold(kept + [revision.content], pending: nil)] }
+        stage = .holding
     }
 
-    private mutating func complete() {
-        var progress = survey.progress(.complete)
-        progress.bytes = survey.totalBytes
-        if revision.content.settings != nil, !view.acceptsSettings {
-            progress.detail = "the settings are ignored: fleet.accept_settings is false"
-        }
-        end(with: progress)
+    /// The tags follow the saved records, so the record comes first.
+    private mutating func activate() {
+        var record = InstalledRollout(activating: revision, isNewest: purpose == .newest, after: installed)
+        if isNewMachine, revision.promoted { record.isFirstInstall = true }
+        save(record)
+        stage = .activation(replacing: installed?.active.id == revision.id ? [] : kept + [revision.content])
+    }
+
+    private mutating func switchTags(replacing replaced: [Rollout.Content]) {
+        if !replaced.isEmpty { queue.append(.switchTags(of: replaced)) }
+        queue += [.endFirstInstall, .hold(kept, pending: nil)]
+        stage = .end
     }
 
     // MARK: results
 
     /// Ends the work on the current revision.
     private mutating func end(with progress: RolloutProgress) {
-        switch purpose {
-        case .released(thenNewest: true): install(rollout, for: .newest)
-        case .active(let reason): queue.append(.finish(reason))
-        default: queue.append(.finish(report(of: progress) ?? progress))
-        }
+        if purpose == .released(thenNewest: true) { return install(rollout, for: .newest) }
+        queue.append(.finish(report(of: progress) ?? progress))
     }
 
     private func failure(_ reason: String) -> Step {
-        let prefix = if case .released = purpose { "released revision \(revision.revision): " } else { "" }
+        let prefix = purpose == .newest ? "" : "released revision \(revision.revision): "
         return .finish(RolloutProgress(.failed, prefix + reason))
     }
 
-    private mutating func fail(_ reason: String) { queue = [failure(reason)] }
+    private mutating func fail(_ reason: String) { abort(with: failure(reason)) }
+
+    /// An attempt that ends at its first checks has not set the holds yet. The active revision needs them all the same.
+    private mutating func abort(with result: Step, saving record: InstalledRollout? = nil) {
+        queue = record.map { [.save($0)] } ?? []
+        if case .checks = stage, installed != nil { queue.append(.hold(kept, pending: nil)) }
+        queue.append(result)
+        stage = .end
+    }
 
     /// The new revision may lift the distributed rule that denies its content.
     private mutating func applySettingsEarly(orFail reason: String) {
         let settings = rollout.content.settings ?? ""
-        guard purpose == .newest, view.acceptsSettings, let installed, settings != installed.settings ?? ""
+        guard purpose == .newest, view.acceptsSettings, var record = installed,
+            settings != record.settings ?? ""
         else { return fail(reason) }
         guard isDue(rollout) else {
-            queue = [.finish(RolloutProgress(.waiting, windowDetail))]
-            return
+            let waiting = RolloutProgress(.waiting, survey.waiting(forWindowOf: rollout).detail)
+            return abort(with: .finish(waiting))
         }
-        self.installed?.earlySettings = settings
-        queue = [.save(self.installed), .finish(Self.waitingForSettings)]
+        record.earlySettings = settings
+        abort(with: .finish(Self.waitingForSettings), saving: record)
     }
 }

@@ -18,6 +18,14 @@ extension FleetEnvironment {
         SitePlatforms(site, (settings.platforms + node.clients.allAddedPlatforms).map(\.description))
     }
 
+    /// Returns the platforms that the clients of a release pull, if `fleet.platforms` keeps them from being added.
+    func unlistedPlatforms(for content: Rollout.Content, of rollout: String) -> [Platform] {
+        guard !prefetcher.platforms.isEmpty, let resources = try? content.resources(prefetcher),
+            !resources.isEmpty
+        else { return [] }
+        return node.clients.unlistedPlatforms(for: rollout, resources)
+    }
+
     /// Returns the platforms that the clients of a release add to those of the configuration.
     func addedPlatforms(for content: Rollout.Content, of rollout: String) -> [Platform] {
         guard let resources = try? content.resources(prefetcher), !resources.isEmpty else { return [] }

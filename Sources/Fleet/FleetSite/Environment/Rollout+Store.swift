@@ -24,19 +24,27 @@ extension Rollout.Content {
     /// The digest of each tag, by the tag's name in the store.
     func tags(_ prefetcher: Prefetcher) throws -> [ReferenceName: (link: ReferenceName, digest: Digest)] {
         var tags: [ReferenceName: (link: ReferenceName, digest: Digest)] = [:]
-        for image in imageReferences {
-            // The tags of a hosted registry change only by pushes.
-            guard let tag = image.tag, let digest = image.digest,
-                try prefetcher.directory.canonical(image).upstream.hosted == nil
-            else { continue }
-            let repository = try prefetcher.storedRepository(of: image)
-            tags[repository.referenceName(of: tag)] = (repository.referenceName(of: digest), digest)
+        for image in images {
+            guard let target = try image.tagTarget(prefetcher) else { continue }
+            tags[target.tag] = (target.link, target.digest)
         }
         return tags
     }
 }
 
 extension Rollout.Image {
+    /// Returns the names of the tag and of its manifest in the store, or nil if a rollout moves no tag for this image.
+    func tagTarget(_ prefetcher: Prefetcher) throws -> (
+        tag: ReferenceName, link: ReferenceName, digest: Digest
+    )? {
+        // The tags of a hosted registry change only by pushes.
+        guard let image = reference, let tag = image.tag, let digest = image.digest,
+            try prefetcher.directory.canonical(image).upstream.hosted == nil
+        else { return nil }
+        let repository = try prefetcher.storedRepository(of: image)
+        return (repository.referenceName(of: tag), repository.referenceName(of: digest), digest)
+    }
+
     /// Names a hosted image as clients pull it. Clients would look for the short name on Docker Hub.
     package func qualified(_ prefetcher: Prefetcher) -> Self {
         guard let host = prefetcher.directory.hosts.first,

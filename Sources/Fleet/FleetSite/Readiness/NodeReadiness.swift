@@ -130,9 +130,12 @@ struct NodeReadiness {
     /// Whether this node has the manifests and tags, and it or a neighbor that is alive has each other part.
     private func isStored(_ content: Rollout.Content) async throws -> Bool {
         let prefetcher = environment.prefetcher
-        for (tag, target) in try content.tags(prefetcher)
-        where try await prefetcher.store.peekReference(tag)?.digest != target.digest {
-            return false
+        let shared = RolloutStore(environment: environment, records: records).sharedTags(of: [content])
+        for (tag, target) in try content.tags(prefetcher) {
+            // A tag that another rollout moves never reaches this image, so waiting for it would not help.
+            let rival = shared.winner(of: tag.text).flatMap { $0.rollout == name ? nil : $0.image.digest }
+            let current = try await prefetcher.store.peekReference(tag)?.digest
+            guard current?.description == rival ?? target.digest.description else { return false }
         }
         let survey = try await examine(content)
         let neighbors = Set(environment.neighbors.filter { $0.state == .alive }.map(\.node))

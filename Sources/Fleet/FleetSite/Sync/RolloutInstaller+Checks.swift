@@ -8,9 +8,10 @@ import Support
 
 extension RolloutInstaller {
     /// Throws if the content fails the check.
-    func run(_ check: SitePlan.Check, on content: Rollout.Content) async throws {
+    func run(_ check: SitePlan.Check, on revision: Rollout) async throws {
+        let content = revision.content
         switch check {
-        case .tags: try await checkTags(of: content)
+        case .pins: try await checkPins(against: revision)
         case .settings:
             guard let defect = content.settings.flatMap(FleetEnvironment.defect) else { return }
             throw ContentFailure(.invalid, "the settings are invalid on this node: \(defect)")
@@ -34,7 +35,7 @@ extension RolloutInstaller {
                 throw ContentFailure(
                     .invalid, "\(file.name) has the checksum \(found) here, but \(wanted) at the head office")
             }
-        case .clients: try await content.checkClients(of: rollout.name, environment)
+        case .clients: try await content.checkClients(of: name, environment)
         }
     }
 
@@ -43,35 +44,15 @@ extension RolloutInstaller {
         throw ContentFailure(.denied, "this node's policy denies \(image): \(reason)")
     }
 
-    private func checkTags(of content: Rollout.Content) async throws {
-        let others = library.rollouts.filter {
-            $0.name != rollout.name && records.records.value[$0.name] != nil
+    private func checkPins(against revision: Rollout) async throws {
+        let shared = rolloutStore.sharedTags(of: [revision.content], activating: revision)
+        for (tag, target) in try revision.content.tags(prefetcher)
+        where shared.winner(of: tag.text)?.rollout == name {
+            guard let current = try await store.peekReference(tag), current.digest != target.digest,
+                let pin = try await environment.node.pins.operatorPin(matching: tag)
+            else { continue }
+            throw ContentFailure(
+                .invalid, "the pin \(pin) keeps \(tag) at another digest; unpin it on \(environment.name)")
         }
-        let claims = others.map { (rollout: $0, tags: (try? $0.content.tags(prefetcher)) ?? [:]) }
-        for (tag, target) in try content.tags(prefetcher) {
-            guard try await store.peekReference(tag)?.digest ?? target.digest != target.digest else {
-                continue
-            }
-            if let rival = claims.first(where: { $0.tags[tag]?.digest ?? target.digest != target.digest }) {
-                throw ContentFailure(
-                    .invalid,
-                    "rollout \(rival.rollout.name) has \(tag) at another digest; \(remedy(against: rival.rollout))"
-                )
-            }
-            if let pin = try await environment.node.pins.operatorPin(matching: tag) {
-                throw ContentFailure(
-                    .invalid,
-                    "the pin \(pin) keeps \(tag) at another digest; unpin it on \(environment.name)")
-            }
-        }
-    }
-
-    /// Creating both rollouts again is no remedy: after a rollback, it would release the bad build again.
-    private func remedy(against rival: Rollout) -> String {
-        guard rival.targets(environment.site) else {
-            return "it no longer targets this site, so run `edgenode rollout remove \(rival.name)` "
-                + "on \(environment.name), not at the head office"
-        }
-        return "at the head office, give both rollouts the same build of that image, or different tags"
     }
 }

@@ -9,30 +9,57 @@ import NodeConfig
 import OCI
 import Prefetch
 import PullThrough
+import SiteClients
 import Support
 
-/// Performs the steps of one `SitePlan`.
+/// Performs the steps of one `RolloutPlan`.
 struct RolloutInstaller {
-    let rollout: Rollout
+    struct Result {
+        var progress: RolloutProgress
+        /// Why the attempt has failed, if it has. A plan itself fails only for lack of space.
+        var failureKind = FailureKind.noSpace
+        /// Whether the attempt has ended early, so that the next one downloads under the revision's bandwidth limit.
+        var hasNewLimits = false
+        /// Whether the rollout's tags were switched, or were found to be right.
+        var hasSwitchedTags = false
+    }
+
+    let name: String
     let environment: FleetEnvironment
-    let library: RolloutLibrary
-    let records: SiteRecords
-    let report: @Sendable (RolloutProgress) -> Void
+    private let agent: SiteAgent
+    private let report: @Sendable (RolloutProgress) -> Void
+    private var result = Result(progress: RolloutProgress(.pending))
     /// What the last survey has found.
     var parts: Prefetcher.Survey?
     /// Fetches the revision that was surveyed last.
     var fetcher: RevisionFetcher?
     /// The WAN traffic during the last `survey` step, which fetches the manifests and attachments.
     var surveyBytes: Int64 = 0
-    /// Whether the attempt has ended early, so that the next one downloads under the revision's bandwidth limit.
-    var hasNewLimits = false
-    /// Why the attempt has failed, if it has. The plan itself fails only for lack of space.
-    private(set) var failureKind = FailureKind.noSpace
+
+    /// - Parameter report: gets the progress of a download.
+    init(
+        _ name: String, platforms: [Platform], _ environment: FleetEnvironment, _ agent: SiteAgent,
+        report: @escaping @Sendable (RolloutProgress) -> Void = { _ in }
+    ) {
+        var narrowed = environment
+        narrowed.prefetcher.platforms = platforms
+        self.name = name
+        self.environment = narrowed
+        self.agent = agent
+        self.report = report
+    }
 
     var prefetcher: Prefetcher { environment.prefetcher }
     var store: ChunkStore { prefetcher.store }
+    var rolloutStore: RolloutStore { RolloutStore(environment: environment, records: records) }
+    private var records: SiteRecords { agent.records }
 
-    private var view: SiteView { Self.view(environment) }
+    var view: SiteView {
+        var view = Self.view(environment)
+        view.records = records.records.value
+        view.runs = agent.runs.results(of: name)
+        return view
+    }
 
     private static func view(_ environment: FleetEnvironment) -> SiteView {
         var view = SiteView(node: environment.node.key.id, name: environment.name, site: environment.site)
@@ -43,50 +70,72 @@ struct RolloutInstaller {
     }
 
     /// Runs one attempt, and returns its result.
-    /// - Parameter prepare: can limit the attempt.
-    mutating func run(_ prepare: (inout SitePlan) -> Void = { _ in }) async throws(CancellationError)
-        -> RolloutProgress
-    {
-        var plan = SitePlan(
-            rollout, installed: records.records.value[rollout.name],
-            isInitial: records.initialRollouts.value?.contains(rollout.name) == true, view)
-        prepare(&plan)
+    mutating func run(_ plan: some RolloutPlan) async throws(CancellationError) -> Result {
+        var plan = plan
         var outcome = SitePlan.Outcome.done
         while true {
             let step = plan.next(after: outcome, view)
-            if case .finish(let result) = step { return result }
+            if case .finish(let progress) = step {
+                result.progress = progress
+                return result
+            }
             if case .fetch(let revision, _) = step, adoptLimits(of: revision.content) {
-                hasNewLimits = true
-                return SitePlan.waitingForSettings
+                return Result(progress: SitePlan.waitingForSettings, hasNewLimits: true)
             }
             do { outcome = try await perform(step, of: plan) } catch {
                 if Task.isCancelled { throw CancellationError() }
-                failureKind = (error as? ContentFailure)?.kind ?? .unavailable
-                outcome = failureKind == .denied ? .denied("\(error)") : .failed("\(error)")
+                result.failureKind = (error as? ContentFailure)?.kind ?? .unavailable
+                outcome = result.failureKind == .denied ? .denied("\(error)") : .failed("\(error)")
             }
         }
     }
 
-    /// Returns whether the content brings a bandwidth limit that does not apply yet.
-    private func adoptLimits(of content: Rollout.Content) -> Bool {
-        guard view.acceptsSettings, content != records.records.value[rollout.name]?.active.content,
-            let text = content.settings, (try? RolloutSettings(text))?.hasLimits == true
-        else { return false }
-        return records.setIncomingLimits(text, for: rollout.name)
+    /// Whether this node has parts of a revision to fetch, or to wait for. It reads only the store.
+    func lacksParts(of revision: Rollout) async -> Bool {
+        let content = revision.content
+        guard
+            let found = try? await prefetcher.including(platformsOf: content).examine(
+                content.imageReferences, content.moduleFiles())
+        else {
+            return false
+        }
+        if found.lacksManifests { return true }
+        if found.missing.isEmpty { return false }
+        return view.isReplica(of: revision) ? true : await !areAtNeighbors(found.missing)
     }
 
-    private mutating func perform(_ step: SitePlan.Step, of plan: SitePlan) async throws -> SitePlan.Outcome {
+    func repairAttestations(of revision: Rollout) async {
+        await makeFetcher(of: revision).repairAttestations()
+    }
+
+    private func isHeld(_ content: Rollout.Content) -> Bool {
+        records.records.value[name]?.contents.contains(content) == true
+    }
+
+    /// Returns whether the content brings a bandwidth limit that does not apply yet.
+    private func adoptLimits(of content: Rollout.Content) -> Bool {
+        guard environment.settings.acceptsSettings, !isHeld(content), let text = content.settings,
+            (try? RolloutSettings(text))?.hasLimits == true
+        else { return false }
+        return records.setIncomingLimits(text, for: name)
+    }
+
+    private mutating func perform(_ step: SitePlan.Step, of plan: any RolloutPlan) async throws
+        -> SitePlan.Outcome
+    {
         switch step {
-        case .check(let check, let content): try await run(check, on: content)
-        case .hold(let installed, let pending): try await hold(installed, pending: pending)
+        case .check(let check, let revision): try await run(check, on: revision)
+        case .hold(let installed, let pending):
+            try await rolloutStore.hold(installed, pending: pending, for: name)
         case .survey(let revision):
-            if revision.content != records.records.value[rollout.name]?.active.content {
-                await environment.node.cluster?.waitForNeighbors()
-            }
+            if !isHeld(revision.content) { await environment.node.cluster?.waitForNeighbors() }
             let before = environment.node.link.total
             defer { surveyBytes = Int64(environment.node.link.total - before) }
             return .survey(try await survey(revision, plan))
         case .measureSpace: return .space(try await space())
+        case .measureGains(let groups, let revision):
+            return .gains(try await rolloutStore.gains(ofGivingUp: groups, for: revision))
+        case .giveUp(let revisions): try await rolloutStore.giveUp(revisions)
         case .countTransfer(let revision, let bytes):
             await records.transfers.begin(revision, plainBytes: bytes, surveyBytes: surveyBytes)
         case .fetch(let revision, let window): return .survey(try await fetch(revision, during: window, plan))
@@ -97,68 +146,39 @@ struct RolloutInstaller {
             optional.totalBytes += optional.missingBytes
             _ = try? await download(optional, during: window, plan)
             try Task.checkCancellation()
-        case .switchTags(let content): try await switchTags(to: content)
-        case .save(let installed):
-            await environment.watchPulls(of: rollout.name, installed, isNew: true)
-            let isSwitch = installed?.active != records.records.value[rollout.name]?.active
-            // The record must not outlast a small file of its revision in a power cut.
-            await store.commitPendingWrites()
-            try await records.set(installed, for: rollout.name)
-            if isSwitch { records.setIncomingLimits(nil, for: rollout.name) }
-        case .endFirstInstall: try await records.removeInitialRollout(rollout.name)
-        case .report(let progress), .finish(let progress): report(progress)
+        case .switchTags(let contents, let incoming):
+            let switched = try await rolloutStore.switchTags(of: contents, activating: incoming, for: name)
+            // Nothing repairs the manifests of a rollout that no longer targets the site.
+            if records.records.value[name]?.isTargeted != false { try switched.requireSuccess() }
+            result.hasSwitchedTags = true
+            return .tags(switched.standing)
+        case .save(let installed): try await rolloutStore.save(installed, for: name)
+        case .endFirstInstall: try await records.removeInitialRollout(name)
+        case .finish: break
         }
         return .done
     }
 
-    private func hold(_ installed: [Rollout.Content], pending: Rollout.Content?) async throws {
-        let all = installed + [pending].compactMap(\.self)
-        let tags = try installed.flatMap { try $0.tags(prefetcher).keys.map(\.text) }
-        try await environment.node.pins.set(
-            Set(tags + all.flatMap { try $0.pins(prefetcher) }),
-            tags: try prefetcher.tagNames(of: all.flatMap(\.imageReferences)), for: .rollout(rollout.name))
+    private func makeFetcher(of revision: Rollout) -> RevisionFetcher {
+        RevisionFetcher(revision, environment, records) { [environment] in environment.neighbors.map(\.node) }
     }
 
-    private func switchTags(to content: Rollout.Content) async throws {
-        var moved: [Reference] = []
-        for (tag, target) in try content.tags(prefetcher) {
-            guard var reference = try await store.peekReference(target.link) else {
-                throw ContentFailure(.notFound, "\(target.link) is no longer stored")
-            }
-            let current = try await store.peekReference(tag)
-            guard current?.digest != reference.digest || current?.access != reference.access else { continue }
-            reference.name = tag
-            // This origin keeps the node from telling its peers that the upstream has this tag.
-            reference.origin = .imported
-            reference.verified = .notApplicable
-            reference.learned = .now
-            reference.checked = .now
-            moved.append(reference)
-        }
-        if !moved.isEmpty { try await store.setReferences(moved, evenIfFull: true) }
-    }
-
-    private mutating func survey(_ revision: Rollout, _ plan: SitePlan) async throws -> SitePlan.Survey {
-        var current =
-            fetcher.flatMap { $0.revision == revision ? $0 : nil }
-            ?? RevisionFetcher(revision, environment, records) { [environment] in
-                Self.view(environment).neighbors
-            }
-        let found = try await current.survey(mayDownload: plan.mayDownload(revision))
-        if revision.content == records.records.value[rollout.name]?.active.content, plan.mayDownload(revision)
-        {
-            await current.repairAttestations()
-        }
+    private mutating func survey(_ revision: Rollout, _ plan: any RolloutPlan) async throws -> SitePlan.Survey
+    {
+        var current = fetcher.flatMap { $0.revision == revision ? $0 : nil } ?? makeFetcher(of: revision)
+        let found = try await current.survey(mayDownload: plan.mayDownload(view))
         fetcher = current
         parts = found
         var survey = SitePlan.Survey(found)
-        guard revision.delivery.replicas != nil, let cluster = environment.node.cluster else { return survey }
-        let neighbors = Set(view.neighbors)
-        for part in found.missing where neighbors.isDisjoint(with: await cluster.holders(of: part)) {
-            return survey
-        }
-        survey.isAtNeighbors = true
+        if revision.delivery.replicas != nil { survey.isAtNeighbors = await areAtNeighbors(found.missing) }
         return survey
+    }
+
+    private func areAtNeighbors(_ parts: [Prefetcher.Part]) async -> Bool {
+        guard let cluster = environment.node.cluster else { return false }
+        let neighbors = Set(environment.neighbors.map(\.node))
+        for part in parts where neighbors.isDisjoint(with: await cluster.holders(of: part)) { return false }
+        return true
     }
 
     private mutating func fetchAttachments() async throws {
@@ -185,7 +205,8 @@ struct RolloutInstaller {
     }
 
     /// Fetches the missing parts of a revision, and records the traffic and the layers that crossed whole.
-    private mutating func fetch(_ revision: Rollout, during window: WeekHours?, _ plan: SitePlan) async throws
+    private mutating func fetch(_ revision: Rollout, during window: WeekHours?, _ plan: any RolloutPlan)
+        async throws
         -> SitePlan.Survey
     {
         guard let before = parts else { return try await survey(revision, plan) }
@@ -206,7 +227,7 @@ struct RolloutInstaller {
     }
 
     /// - Returns: false if the window closed before the end.
-    private func download(_ parts: Prefetcher.Survey, during window: WeekHours?, _ plan: SitePlan)
+    private func download(_ parts: Prefetcher.Survey, during window: WeekHours?, _ plan: any RolloutPlan)
         async throws
         -> Bool
     {
@@ -219,7 +240,7 @@ struct RolloutInstaller {
             group.addTask {
                 var estimator = RateEstimator()
                 await PeriodicTask.run(clock: environment.clock.monotonic) {
-                    guard view.isOpen(window) else { return nil }
+                    guard Self.view(environment).isOpen(window) else { return nil }
                     var progress = SitePlan.Survey(parts).progress(.fetching)
                     let count = received.value()
                     progress.bytes += count

@@ -53,7 +53,7 @@ package final class RunLedger: Sendable {
         var completed = runs.value
         for name in completed.keys {
             guard let installed = records.records.value[name] else { continue }
-            let revisions = [installed.active, installed.previous].compactMap(\.self)
+            let revisions = installed.revisions
             let retry = library.lists.value[name]?.rollout.retry
             completed[name]?.learnContent(from: revisions.map { SiteRelease.Revision($0, retry: retry) })
         }
@@ -118,15 +118,21 @@ package final class RunLedger: Sendable {
         return record.status(of: target, at: time(for: target))
     }
 
-    /// Whether the last run on this node, or on one of its client nodes, was of this revision and has failed.
-    func hasFailed(_ revision: Rollout) -> Bool {
-        if runs.value[revision.name]?.hasFailed(SiteRelease.Revision(revision)) == true { return true }
-        return clientNodes.value.rows.values.contains { row in
-            guard let entry = row.report.rollouts[revision.name], entry.serial >= revision.id else {
-                return false
-            }
-            return entry.progress.activeRevision == revision.revision && entry.progress.run?.state == .failed
+    /// Returns how the programs have fared on this node and on its client nodes.
+    func results(of name: String) -> RunResults {
+        var results = RunResults()
+        if let last = runs.value[name]?.lastSuccess { results[last] = .succeeded }
+        if let status = status(of: name), let active = records.records.value[name]?.active {
+            results.add(status, of: active.revision)
         }
+        for row in clientNodes.value.rows.values {
+            if let last = row.report.lastRuns[name] { results.add([last: .succeeded]) }
+            guard let progress = row.report.rollouts[name]?.progress, let status = progress.run,
+                let number = progress.activeRevision
+            else { continue }
+            results.add(status, of: number)
+        }
+        return results
     }
 
     /// Adds the runners' status to the entries of a report.

@@ -8,30 +8,51 @@ import SiteClients
 import Support
 import Workloads
 
-/// Installs the rollouts that other nodes have signed, and keeps checking that they are still complete.
+/// Installs the rollouts that other nodes have signed.
+///
+/// Each rollout has two tasks: a worker that installs its newest revision, and a `RevisionKeeper` for the active one.
 actor SiteAgent {
+    private struct Worker {
+        /// That of the list.
+        let serial: UInt64
+        let site: SiteIdentity
+        let task: Task<Void, Never>
+    }
+
+    /// What a rollout's tags and its keeper depend on.
+    private struct Activation: Equatable {
+        let id: UInt64
+        let precedence: TagPrecedence
+        let isTargeted: Bool
+    }
+
     nonisolated let progress = Watched(SiteProgress())
     /// Why the last attempt of each rollout has failed.
     nonisolated let failureKinds = Watched<[String: FailureKind]>([:])
+    /// Counts the events after which an attempt or a pass is worth repeating at once.
+    nonisolated let wakeUps = Watched(0)
+    /// The number of each active revision whose tags are switched, and that has been through a pass.
+    nonisolated let settled = Watched<[String: Int]>([:])
+    let library: RolloutLibrary
+    let records: SiteRecords
+    let runs: SiteRuns
+    let environment: Watched<FleetEnvironment>
     private let node: NodeID
-    private let library: RolloutLibrary
-    private let records: SiteRecords
-    private let environment: Watched<FleetEnvironment>
     private let logger: Logger
-    /// Counts the events after which a failed attempt is worth repeating at once.
-    private nonisolated let wakeUps = Watched(0)
     /// The result of each worker's last attempt.
     private nonisolated let outcomes = Watched<[String: RolloutProgress]>([:])
-    private var workers: [String: (serial: UInt64, task: Task<Void, Never>)] = [:]
+    private var workers: [String: Worker] = [:]
+    private var keepers: [String: Task<Void, Never>] = [:]
     private let lock = AsyncMutex()
 
     init(
-        _ library: RolloutLibrary, _ records: SiteRecords, _ environment: Watched<FleetEnvironment>,
-        logger: Logger
+        _ library: RolloutLibrary, _ records: SiteRecords, runs: RunLedger,
+        _ environment: Watched<FleetEnvironment>, logger: Logger
     ) {
         node = environment.value.node.key.id
         self.library = library
         self.records = records
+        self.runs = SiteRuns(runs)
         self.environment = environment
         self.logger = logger
     }
@@ -54,8 +75,16 @@ actor SiteAgent {
             })
     }
 
-    /// The revision that was active at the end of the last attempt.
-    nonisolated func settledRevision(of name: String) -> Int? { outcomes.value[name]?.activeRevision }
+    /// The active revision, once the tags point to it and the node has checked it. Nil if the rollout does not target the
+    /// site.
+    nonisolated func settledRevision(of name: String) -> Int? { settled.value[name] }
+
+    /// Returns the saved record with the results of the programs so far, which decide the target of a rollback.
+    nonisolated func record(of name: String) -> InstalledRollout? {
+        var record = records.records.value[name]
+        record?.noteRuns(runs.results(of: name))
+        return record
+    }
 
     nonisolated func wake() { wakeUps.update { $0 += 1 } }
 
@@ -67,11 +96,37 @@ actor SiteAgent {
         }
     }
 
-    func run() async {
+    /// Points the tags at the saved records. A power cut or a full disk may have kept the last switch from being stored.
+    nonisolated func restoreTags() async {
         for (name, installed) in records.records.value {
             await environment.value.watchPulls(of: name, installed, isNew: false)
+            do { try await switchTags(of: name) } catch {
+                logger.warning("failed to restore the tags of rollout \(name): \(error)")
+            }
         }
-        async let _: Void = followClients()
+    }
+
+    /// Points the tags at a rollout's saved record.
+    private nonisolated func switchTags(of name: String) async throws {
+        let store = RolloutStore(environment: environment.value, records: records)
+        try await store.switchTags(of: records.records.value[name]?.contents ?? [], for: name)
+            .requireSuccess()
+    }
+
+    // MARK: running
+
+    func run() async {
+        async let clients: Void = followClients()
+        async let site: Void = followSite()
+        async let activations: Void = followActivations()
+        await followLists()
+        _ = await (clients, site, activations)
+        let tasks = workers.values.map(\.task) + keepers.values
+        for task in tasks { task.cancel() }
+        for task in tasks { await task.value }
+    }
+
+    private func followLists() async {
         while !Task.isCancelled {
             let lists = library.lists.value
             for signed in lists.values where signed.signer != node {
@@ -82,7 +137,7 @@ actor SiteAgent {
             where signed.signer == node && (workers[name] != nil || records.records.value[name] != nil) {
                 // The node has become one of the rollout's publishers, whose tags must not be pinned.
                 do {
-                    try await restart(name) { try await self.attempt(signed.rollout) { $0.release() } }
+                    try await restart(name) { try await self.releaseContent(of: signed.rollout) }
                 } catch {
                     logger.error("failed to release the installed revision of \(name): \(error)")
                 }
@@ -90,8 +145,53 @@ actor SiteAgent {
             }
             _ = try? await library.lists.wait { $0 != lists }
         }
-        for worker in workers.values { worker.task.cancel() }
-        for worker in workers.values { await worker.task.value }
+    }
+
+    /// A download that began under other labels must not end in an activation.
+    private func followSite() async {
+        while !Task.isCancelled {
+            let site = environment.value.site
+            for (name, worker) in workers where worker.site != site { await restart(name) {} }
+            _ = try? await environment.wait { $0.site != site }
+        }
+    }
+
+    /// Gives each active revision a keeper of its own, and has the other rollouts review the tags that they share.
+    private func followActivations() async {
+        var known: [String: Activation] = [:]
+        while let all = try? await records.records.wait(until: { [known] in Self.activations(in: $0) != known
+            })
+        {
+            let current = Self.activations(in: all)
+            wake()
+            for name in Set(known.keys).union(current.keys) where known[name] != current[name] {
+                await restartKeeper(of: name)
+            }
+            known = current
+        }
+    }
+
+    private static func activations(in records: [String: InstalledRollout]) -> [String: Activation] {
+        records.mapValues {
+            Activation(id: $0.active.id, precedence: $0.tagPrecedence, isTargeted: $0.isTargeted)
+        }
+    }
+
+    /// Returns when the results of the last keeper are discarded.
+    private func restartKeeper(of name: String) async {
+        let last = keepers[name]
+        last?.cancel()
+        let hasEnded = OneShot<Void>()
+        keepers[name] = Task {
+            await last?.value
+            settled.update { $0[name] = nil }
+            progress.update { $0.endUpkeep(of: name) }
+            environment.value.node.clients.setOmittedPlatforms([:], of: name)
+            hasEnded.fulfil(())
+            guard let record = records.records.value[name], record.isTargeted else { return }
+            await RevisionKeeper(record.active, agent: self).run()
+        }
+        try? await hasEnded.value()
     }
 
     /// Repeats the attempts when the clients' platforms, or the node's listener or addresses, have changed.
@@ -108,15 +208,24 @@ actor SiteAgent {
         }
     }
 
+    // MARK: commands
+
     /// Starts a new attempt to install a rollout, and returns its result, or nil if it continues beyond the timeout.
     nonisolated func install(_ name: String, within timeout: Duration) async throws -> RolloutProgress? {
         await restart(name) { self.outcomes.update { $0[name] = nil } }
-        return try await outcomes.wait(within: timeout, clock: environment.value.clock.monotonic) {
-            $0[name] != nil
-        }[name]
+        await restartKeeper(of: name)
+        let clock = environment.value.clock.monotonic
+        let deadline = clock.now + timeout
+        let outcome = try await outcomes.wait(within: timeout, clock: clock) { $0[name] != nil }[name]
+        guard outcome?.state == .complete, let active = records.records.value[name]?.active else {
+            return outcome
+        }
+        return try await progress.wait(within: deadline - clock.now, clock: clock) {
+            $0.result(ofKeeping: active) != nil
+        }.result(ofKeeping: active)
     }
 
-    /// Returns to the last revision that was complete on this node, until one with other content is signed.
+    /// Returns to the last good release, until one with other content is signed.
     /// Repeating the call changes nothing.
     /// - Parameter revision: the revision to return to. It may be a withdrawn one. The newest one ends the rollback.
     func rollBack(_ name: String, to revision: Int?, neighbors: [NeighborState.Entry]) async throws
@@ -124,7 +233,7 @@ actor SiteAgent {
     {
         let time = environment.value.clock.agreedSeconds
         let change = try await restart(name) { [records, library] in
-            guard let before = records.records.value[name], let newest = library.lists.value[name]?.rollout
+            guard let before = self.record(of: name), let newest = library.lists.value[name]?.rollout
             else {
                 throw CommandFailure(.usage, "no revision of \(name) has been complete on this node")
             }
@@ -136,9 +245,7 @@ actor SiteAgent {
             return (record.active.revision, record != before, record.rejected == newest.content ? [undo] : [])
         }
         // The tags are switched before this returns.
-        if let newest = library.lists.value[name]?.rollout {
-            try await restart(name) { try await self.attempt(newest) { $0.restoreActive() } }
-        }
+        try await switchTags(of: name)
         return change
     }
 
@@ -147,10 +254,10 @@ actor SiteAgent {
     func agree(on name: String, with neighbors: [NeighborState.Entry], fetched: [Rollout]) async throws
         -> UInt64?
     {
-        let decide: @Sendable () -> SiteAgreement.Step = { [library, records, environment] in
+        let decide: @Sendable () -> SiteAgreement.Step = { [library, environment] in
             guard let list = library.lists.value[name]?.rollout else { return .keep }
             return SiteAgreement(
-                list, installed: records.records.value[name], site: environment.value.site,
+                list, installed: self.record(of: name), site: environment.value.site,
                 neighbors: neighbors,
                 fetched: fetched
             ).step
@@ -179,7 +286,7 @@ actor SiteAgent {
         guard !rollout.targets(environment.value.site) else {
             throw CommandFailure(.usage, "\(rollout.name) targets this site; remove it at the head office")
         }
-        try await restart(rollout.name) { try await self.attempt(rollout) { $0.release() } }
+        try await restart(rollout.name) { try await self.releaseContent(of: rollout) }
     }
 
     /// Runs `change` while no worker for the rollout is running.
@@ -207,39 +314,40 @@ actor SiteAgent {
 
     private func start(_ name: String) {
         guard let signed = library.lists.value[name], signed.signer != node else { return }
-        workers[name] = (signed.rollout.serial, Task { await work(on: signed.rollout) })
+        let task = Task { await work(on: signed.rollout) }
+        workers[name] = Worker(serial: signed.rollout.serial, site: environment.value.site, task: task)
+    }
+
+    // MARK: attempts
+
+    private nonisolated func isHeld(_ rollout: Rollout) -> Bool {
+        records.records.value[rollout.name]?.contents.contains(rollout.content) == true
     }
 
     /// Tries to install a rollout, with as many of the clients' platforms as possible.
-    /// - Parameter limit: can limit the attempt.
-    private nonisolated func install(
-        _ rollout: Rollout, _ fallback: inout PlatformFallback, _ limit: (inout SitePlan) -> Void = { _ in }
-    ) async throws(CancellationError) -> PlatformFallback.Result {
+    private nonisolated func install(_ rollout: Rollout, _ fallback: inout PlatformFallback)
+        async throws(CancellationError) -> RolloutInstaller.Result
+    {
         let current = environment.value
-        let active = records.records.value[rollout.name]?.active.content
         let added = current.addedPlatforms(for: rollout.content, of: rollout.name)
         return try await fallback.run(
-            configured: current.prefetcher.platforms, added: added, isActive: active == rollout.content
-        ) { (platforms, isQuiet) async throws(CancellationError) -> PlatformFallback.Result in
-            var narrowed = current
-            narrowed.prefetcher.platforms = platforms
-            var installer = RolloutInstaller(
-                rollout: rollout, environment: narrowed, library: library, records: records
-            ) {
-                guard !isQuiet else { return }
+            configured: current.prefetcher.platforms, added: added, isHeld: isHeld(rollout)
+        ) { (platforms) async throws(CancellationError) -> RolloutInstaller.Result in
+            var installer = RolloutInstaller(rollout.name, platforms: platforms, current, self) {
                 let detailed = self.addingFigures(to: $0, of: rollout)
                 self.progress.update { $0.record(detailed, of: rollout) }
             }
-            let result = try await installer.run(limit)
-            return PlatformFallback.Result(
-                progress: result, failureKind: installer.failureKind, hasNewLimits: installer.hasNewLimits)
+            let isInitial = records.initialRollouts.value?.contains(rollout.name) == true
+            return try await installer.run(SitePlan(rollout, isInitial: isInitial, installer.view))
         }
     }
 
-    /// Runs a limited attempt for a command.
-    private nonisolated func attempt(_ rollout: Rollout, _ limit: (inout SitePlan) -> Void) async throws {
-        var fallback = PlatformFallback(attemptLimit: 1)
-        let result = try await install(rollout, &fallback, limit).progress
+    private nonisolated func releaseContent(of rollout: Rollout) async throws {
+        let current = environment.value
+        var installer = RolloutInstaller(rollout.name, platforms: current.prefetcher.platforms, current, self)
+        var plan = SitePlan(rollout, isInitial: false, installer.view)
+        plan.release()
+        let result = try await installer.run(plan).progress
         if result.state == .failed { throw ContentFailure(.unavailable, result.detail ?? result.label) }
     }
 
@@ -248,16 +356,15 @@ actor SiteAgent {
         var last: RolloutProgress?
         var fallback = PlatformFallback()
         while !Task.isCancelled {
-            guard (try? await waitForSettings()) != nil else { return }
+            guard (try? await waitForSettings(toInstall: rollout)) != nil else { return }
             let current = environment.value
             var seen = wakeUps.value
             guard let outcome = try? await install(rollout, &fallback) else { return }
             if outcome.hasNewLimits { continue }
             let result = outcome.progress
-            current.node.clients.setOmittedPlatforms(fallback.omitted, of: rollout.name)
             if records.setIncomingLimits(nil, for: rollout.name) {
                 // Lifting the limit wakes the workers, which must not cut the pause after a failure short.
-                try? await waitForSettings()
+                try? await waitForSettings(toInstall: rollout)
                 seen = wakeUps.value
             }
             let failureKind = result.state == .failed ? outcome.failureKind : nil
@@ -268,11 +375,9 @@ actor SiteAgent {
             }
             if result != SitePlan.waitingForSettings { outcomes.update { $0[rollout.name] = detailed } }
             guard let pause else { return }
-            if (result.state, result.detail) != (last?.state, last?.detail), result.state != .untargeted {
-                logger.log(
-                    level: result.state == .failed ? .warning : .notice,
-                    "rollout \(rollout.name), revision \(rollout.revision): \(result.label)",
-                    metadata: result.detail.map { ["reason": "\($0)"] })
+            // The keeper logs the result of its check instead.
+            if result.state != .complete, result.state != .untargeted {
+                log(result, of: rollout, after: last)
             }
             last = result
             _ = try? await wakeUps.wait(within: pause, clock: current.clock.monotonic) { [seen] in $0 != seen
@@ -280,9 +385,22 @@ actor SiteAgent {
         }
     }
 
+    nonisolated func log(_ result: RolloutProgress, of revision: Rollout, after last: RolloutProgress?) {
+        guard (result.state, result.detail) != (last?.state, last?.detail) else { return }
+        logger.log(
+            level: result.state == .failed ? .warning : .notice,
+            "rollout \(revision.name), revision \(revision.revision): \(result.label)",
+            metadata: result.detail.map { ["reason": "\($0)"] })
+    }
+
     /// New settings may limit the bandwidth, choose the platforms or restart the node, so an attempt waits until they
-    /// apply or have failed.
-    private nonisolated func waitForSettings() async throws {
+    /// apply or have failed. A rollback to held content does not wait for the settings of the site's profile.
+    private nonisolated func waitForSettings(toInstall rollout: Rollout) async throws {
+        if !isHeld(rollout) { try await waitForSettingsOfProfile() }
+        try await waitForSettingsOfRollouts()
+    }
+
+    private nonisolated func waitForSettingsOfProfile() async throws {
         let clock = environment.value.clock.monotonic
         let link = environment.value.node.linkChannel
         _ = try await link.status.wait(within: .seconds(300), clock: clock) { status in
@@ -291,12 +409,16 @@ actor SiteAgent {
             }
             return report.digest == offered && report.state != .onTrial
         }
+    }
+
+    nonisolated func waitForSettingsOfRollouts() async throws {
+        let clock = environment.value.clock.monotonic
         _ = try await records.appliedSettings.wait(within: .seconds(10), clock: clock) {
             $0 == records.settings
         }
     }
 
-    private nonisolated func addingFigures(to progress: RolloutProgress, of rollout: Rollout)
+    nonisolated func addingFigures(to progress: RolloutProgress, of rollout: Rollout)
         -> RolloutProgress
     {
         var progress = progress

@@ -19,6 +19,10 @@ package final class SiteRecords: Sendable {
     let records: Watched<[String: InstalledRollout]>
     let appliedSettings = Watched<Settings?>(nil)
     private let incomingLimits = Watched<[String: String]>([:])
+    /// The content that each rollout holds while it is fetched.
+    let pendingContents = Watched<[String: Rollout.Content]>([:])
+    /// Held while the tags of any rollout move.
+    let tagLock = AsyncMutex()
     let transfers: TransferLedger
     let claims = PackClaims()
     /// The revisions whose attachments were fetched recently, by name and ID.
@@ -88,10 +92,16 @@ package final class SiteRecords: Sendable {
     }
 
     func set(_ record: InstalledRollout?, for name: String) async throws {
-        if record == nil, records.value[name] != nil { await transfers.forget(name) }
+        try await update(name) { _ in record }
+    }
+
+    /// Saves the change before it takes effect.
+    func update(_ name: String, _ change: (InstalledRollout?) -> InstalledRollout?) async throws {
         try await lock.locked {
             var next = records.value
+            let record = change(next[name])
             guard next[name] != record else { return }
+            if record == nil { await transfers.forget(name) }
             next[name] = record
             try await file.save(next)
             records.update { [next] in $0 = next }

@@ -76,6 +76,8 @@ struct PlatformClaims: Codable, Sendable, Equatable {
         claims.removeAll { $0.clients.isEmpty }
     }
 
+    func isPulled(_ platform: String) -> Bool { claims.contains { $0.platform == platform && $0.isPulled } }
+
     mutating func noteNewRevision() {
         for index in claims.indices { claims[index].revisions += 1 }
     }

@@ -15,4 +15,7 @@ struct WatchedRevision: Sendable, Equatable {
     /// By digest.
     var manifests: [String: Manifest] = [:]
     var registries: Set<String> = []
+    var platforms = ImagePlatforms()
+    /// Those of the previous revision.
+    var earlierPlatforms = ImagePlatforms()
 }

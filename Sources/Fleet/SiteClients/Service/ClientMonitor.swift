@@ -204,13 +204,54 @@ package final class ClientMonitor: Sendable {
     /// The `addedPlatforms` of all releases, including those that are not active yet. They may repeat.
     package var allAddedPlatforms: [Platform] { knownPlatforms.withLock { $0 } }
 
+    /// Returns the platforms that the clients of a release pull, if `FleetSettings.platforms` keeps them from being added.
+    package func unlistedPlatforms(for rollout: String, _ resources: RolloutResources) -> [Platform] {
+        guard settings.withLock({ !$0.fleet.listedPlatforms.isEmpty }) else { return [] }
+        return usedPlatforms(of: rollout, resources)
+    }
+
+    /// The platforms of this node's clients. If the configuration chooses the platforms, a declared one does not count.
+    private func usedPlatforms(of rollout: String, _ resources: RolloutResources) -> [Platform] {
+        let isListed = settings.withLock { !$0.fleet.listedPlatforms.isEmpty }
+        let claims = table.withLock { $0.stored.platforms }
+        return chosenPlatforms(for: rollout, resources).chosen
+            .filter { !isListed || claims?.isPulled($0) == true }.compactMap { Platform(parsing: $0) }
+    }
+
+    /// By rollout: the platforms of clients for which its images were not built, each with the reason.
+    ///
+    /// A revision may have images for different machines, and so may a site's rollouts. A platform is therefore missing
+    /// only if an image has dropped it, or if no image at the site has it.
+    private var unbuiltPlatforms: [String: [String: String]] {
+        let revisions = table.withLock { $0.revisions }
+        var unbuilt: [String: [String: String]] = [:]
+        for (rollout, resources) in audience.withLock({ $0 }).releases where !resources.isEmpty {
+            guard let revision = revisions[rollout], !revision.platforms.manifests.isEmpty else { continue }
+            for platform in usedPlatforms(of: rollout, resources) {
+                var reason: String?
+                if let name = revision.platforms.repository(
+                    thatDropped: platform, since: revision.earlierPlatforms)
+                {
+                    reason = "\(name) is no longer built for it"
+                } else if !revisions.values.contains(where: { $0.platforms.offers(platform) }) {
+                    reason = "none of the images is built for it"
+                }
+                unbuilt[rollout, default: [:]]["\(platform)"] = reason
+            }
+        }
+        return unbuilt
+    }
+
     /// Records why a rollout is complete without some of the `addedPlatforms`.
     package func setOmittedPlatforms(_ reasons: [String: String], of rollout: String) {
         omittedPlatforms.withLock { $0[rollout] = reasons.isEmpty ? nil : reasons }
     }
 
     private var platformProblems: [Problem] {
-        var problems = omittedPlatforms.withLock { $0 }.flatMap { rollout, reasons in
+        let missing = omittedPlatforms.withLock { $0 }.merging(unbuiltPlatforms) { omitted, unbuilt in
+            omitted.merging(unbuilt) { $1 }
+        }
+        var problems = missing.flatMap { rollout, reasons in
             reasons.map { platform, reason in
                 Problem(
                     .platformOmitted, subject: "\(rollout) \(platform)",

@@ -19,7 +19,10 @@ import Upstream
 package struct ReleaseCheck {
     /// The last result for a rollout.
     enum Outcome: Sendable {
-        case passed(Rollout.Content, [Platform], changes: Int, at: ContinuousClock.Instant)
+        /// The times are those of the last full check, and of the last sample.
+        case passed(
+            Rollout.Content, [Platform], changes: Int, at: ContinuousClock.Instant,
+            sampled: ContinuousClock.Instant)
         case failed
     }
 
@@ -31,6 +34,8 @@ package struct ReleaseCheck {
 
     /// In report intervals, how long a result holds while nothing changes.
     private static let period = 120
+    /// In report intervals, how long the result of a sample holds. It is less than the time between two passes.
+    private static let samplePeriod = 3
     /// A new address or name reaches the certificate within this time.
     private static let settlingTime = Duration.seconds(8)
 
@@ -49,29 +54,35 @@ package struct ReleaseCheck {
         self.time = time
     }
 
-    /// Does nothing if the same content has passed recently, and nothing has changed since.
+    /// Requests only one image or module if the same content has passed recently, and nothing has changed since.
     /// - Throws: `ContentFailure` with the cause and a remedy.
     package func run(on content: Rollout.Content, of rollout: String) async throws {
         guard let listener = monitor.listener.withLock({ $0 }) else { return }
         let changes = monitor.changes.value
         var deadline = ContinuousClock.now + Self.settlingTime
+        var checked = content
+        var fullCheck = (platforms: prefetcher.platforms, time: ContinuousClock.now)
         switch monitor.checks.withLock({ $0[rollout] }) {
-        case .passed(content, let platforms, changes, let at)?
+        case .passed(content, let platforms, changes, let at, let sampled)?
         where prefetcher.platforms.allSatisfy(platforms.contains)
             && .now - at < configuration.fleet.interval * Self.period:
-            return
+            guard .now - sampled >= configuration.fleet.interval * Self.samplePeriod else { return }
+            checked.images = Array(content.images.prefix(1))
+            checked.files = Array(content.files.prefix(content.images.isEmpty ? 1 : 0))
+            fullCheck = (platforms, at)
         case .failed?: deadline = .now
         default: break
         }
-        while let failure = try await failure(of: content, at: listener) {
+        while let failure = try await failure(of: checked, at: listener) {
             guard .now < deadline else {
                 monitor.checks.withLock { $0[rollout] = .failed }
                 throw ContentFailure(.invalid, "installed, but \(failure)")
             }
             try await Task.sleep(for: .seconds(1))
         }
-        monitor.checks.withLock {
-            $0[rollout] = .passed(content, prefetcher.platforms, changes: changes, at: .now)
+        monitor.checks.withLock { [fullCheck] in
+            $0[rollout] = .passed(
+                content, fullCheck.platforms, changes: changes, at: fullCheck.time, sampled: .now)
         }
     }
 

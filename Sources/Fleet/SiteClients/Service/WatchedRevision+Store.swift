@@ -17,6 +17,8 @@ extension WatchedRevision {
         let added = digests.subtracting(previous?.images.compactMap(\.reference?.digest) ?? [])
         let listed = digests.map(\.description).sorted().joined()
         self.init(fingerprint: String(Digest(of: Array(listed.utf8)).description.suffix(16)))
+        platforms = await ImagePlatforms(of: content, in: prefetcher.store)
+        earlierPlatforms = await ImagePlatforms(of: previous, in: prefetcher.store)
         for image in images {
             guard let digest = image.digest else { continue }
             let host = image.repository.registry
