@@ -36,8 +36,8 @@ package struct NeighborState: Codable, Sendable, Equatable {
         package var isTargeted: Bool
         /// Nil unless the node is targeted and has an active revision.
         package var standing: Standing?
-        /// By the number of a revision: whether its program has succeeded. Nil without results.
-        package var runs: [Int: Bool]?
+        /// By the number of a revision: how its program has fared. Nil if none was started.
+        package var runs: [Int: RunStatus.State]?
 
         package init(serial: UInt64, isTargeted: Bool) {
             self.serial = serial

@@ -127,6 +127,9 @@ actor NeighborFollower {
     // MARK: rollbacks
 
     private func followRollbacks() async -> Bool {
+        for (member, state) in exchange.snapshot.value.neighbors where member.isTrusted {
+            agent.runs.note(state.rollouts.compactMapValues(\.runs), ofNeighbor: member.node)
+        }
         var isDone = true
         for (name, list) in library.lists.value where list.signer != environment.value.node.key.id {
             guard !exchange.snapshot.value.entries(of: name).isEmpty else { continue }

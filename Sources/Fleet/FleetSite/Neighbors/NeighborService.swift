@@ -54,6 +54,8 @@ final class NeighborService: Sendable {
             entries[list.name] = NeighborState.Entry(
                 list, installed: installed, site: environment.site,
                 isServed: agent.settledRevision(of: list.name) == installed?.active.revision)
+            let runs = agent.runs.sharedResults(of: list.name)
+            entries[list.name]?.runs = runs.isEmpty ? nil : runs
         }
         return entries
     }
