@@ -178,7 +178,7 @@ class Process(RestartScenario):
     def test_a_stop_signal_at_any_moment_of_a_restart_stops_the_node(self):
         node = self.node("")
         request = node.folder / ".local/share/edgenode/restart-request"
-        addresses = lambda: process_file(node, "auxv").read_bytes()  # noqa: E731
+        addresses = lambda: process_file(node, "auxv").read_bytes()
         moments = [
             lambda _: "restarting" in node.log,
             lambda _: not request.with_name("run.json").exists(),
