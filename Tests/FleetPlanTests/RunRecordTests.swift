@@ -118,9 +118,7 @@ private struct Machine {
         try machine.retryAtHeadOffice()
         var starts = [machine.run(RunStatus(.failed)), machine.run()]
         try machine.retryAtHeadOffice()
-        let revision = try #require(machine.target?.revision)
-        let hasFailed = machine.record.hasFailed(revision)
-        #expect(machine.status().state == .pending && hasFailed)
+        #expect(machine.status().state == .pending)
         starts += [machine.run(RunStatus(.failed)), machine.run()]
         try machine.retryAtHeadOffice()
         starts.append(machine.run())

@@ -46,11 +46,6 @@ package struct RunRecord: Codable, Sendable, Equatable {
         target.isOffered && !status(of: target.revision).hasResult && isInWindow(target, at: time)
     }
 
-    /// Whether the program was last started for this content, and has failed.
-    package func hasFailed(_ revision: @autoclosure () -> SiteRelease.Revision) -> Bool {
-        status.state == .failed && describes(revision())
-    }
-
     private func status(of revision: SiteRelease.Revision) -> RunStatus {
         guard describes(revision) else { return RunStatus(.pending) }
         let isRetried = status.state == .failed && revision.retry ?? 0 > retry ?? 0
