@@ -68,7 +68,7 @@ struct ImageLookupTests {
 
     @Test mutating func remembersImagesBeyondThePreviousRevision() {
         let revisions = (1...4).map { install($0) }
-        installed?.previous = nil
+        installed = installed?.releasing(Array(revisions.dropLast()))
         for revision in revisions.dropLast() {
             #expect(match("\(revision.revision)") == .superseded([revision.content.images[0]]))
         }

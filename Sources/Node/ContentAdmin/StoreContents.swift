@@ -119,7 +119,10 @@ package struct StoreContents: ContentsAccess {
         account.holds = found
         // A rollout stores the tags that it sets as imported, so that peers do not take them for the upstream's.
         guard account.origin == ContentExplanation.importedOrigin else { return }
+        // Of the rollouts that share the tag, it comes from one that also holds its image.
+        let imageOwners = found.filter { $0.pin == names.last }.map(\.owner)
         for hold in found where hold.local && hold.pin == names.first && pins.contains(hold.pin) {
+            guard imageOwners.contains(hold.owner) else { continue }
             if case .rollout = hold.owner { account.origin = "\(hold.owner)" }
         }
     }

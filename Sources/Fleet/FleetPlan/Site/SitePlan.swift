@@ -1,7 +1,7 @@
 import FleetModel
 
 /// Decides the steps of one attempt to bring the newest revision of a rollout onto a node. It does no I/O and reads no
-/// clock. `KeepPlan` looks after the revision once it is active.
+/// clock. `UpkeepPlan` looks after the revision once it is active.
 ///
 /// Content is held before it is fetched, and a revision becomes active only when all of it is stored and checked. An
 /// attempt may end after any step, as in a power cut, and the next one starts from what is stored.

@@ -4,7 +4,7 @@ import Support
 /// What a node reports about its rollouts, and when it tries each of them again.
 ///
 /// The attempts of `SitePlan` determine a rollout's entry until the newest revision is active, and the passes of
-/// `KeepPlan` from then on. A revision is therefore never `complete` before it has been checked.
+/// `UpkeepPlan` from then on. A revision is therefore never `complete` before it has been checked.
 package struct SiteProgress: Sendable {
     /// What the passes over an active revision have found.
     private struct Upkeep: Sendable {

@@ -8,7 +8,7 @@ import PullThrough
 import SiteClients
 import Support
 
-/// Runs the passes of `KeepPlan` for one active revision, and for the release to which a rollback would return.
+/// Runs the passes of `UpkeepPlan` for one active revision, and for the release to which a rollback would return.
 struct RevisionKeeper: Sendable {
     /// After a failure, in report intervals. Its source may have deleted the release, and asking costs traffic.
     private static let rollbackTargetRetry = 120
@@ -108,7 +108,7 @@ struct RevisionKeeper: Sendable {
             let detailed = agent.addingFigures(to: progress, of: active)
             agent.progress.update { $0.recordRepair(detailed, of: active) }
         }
-        return try await installer.run(KeepPlan(active: active, list: list))
+        return try await installer.run(UpkeepPlan(active: active, list: list))
     }
 
     @discardableResult
@@ -150,7 +150,7 @@ struct RevisionKeeper: Sendable {
             {
                 return interval * 4
             }
-            let plan = KeepPlan(rollbackTarget: target, list: list)
+            let plan = UpkeepPlan(rollbackTarget: target, list: list)
             guard let result = try? await installer.run(plan).progress else { return nil }
             var problem: Problem?
             failure = nil

@@ -3,7 +3,7 @@ import FleetModel
 /// Decides the steps of one pass over a revision that the node holds. It does no I/O and reads no clock.
 ///
 /// The passes run beside the attempts of `SitePlan`, so nothing that the newest revision waits for can delay them.
-package struct KeepPlan: RolloutPlan {
+package struct UpkeepPlan: RolloutPlan {
     private enum Stage {
         case start, survey
         case download(DownloadPlan)
