@@ -576,6 +576,7 @@ let testSuites: [Target] = [
             "FleetHeadOffice", "FleetSite", "FleetPlan", "FleetModel", "Support", "Gossip", "NodeTestSupport",
             "Logging",
         ]),
+    tests("FleetRelayTests", ["FleetRelay", "Support", "Gossip", "NodeTestSupport"]),
     tests("FleetPackTests", ["FleetPack", "Support", "OCI", "NodeTestSupport"]),
     tests(
         "DiagnosticsTests",

@@ -115,8 +115,11 @@ let package = Package(
             name: "FleetModel",
             dependencies: ["Support", "Problems", "Bandwidth", "Certificates", "Gossip", "OCI"],
             swiftSettings: settings),
+        // Only the format of sealed requests.
+        .target(
+            name: "FleetRelay", dependencies: ["Support", "Gossip", "PeerExchange"], swiftSettings: settings),
         .executableTarget(
-            name: "FuzzFleet", dependencies: ["FleetModel", "Gossip", "Support"],
+            name: "FuzzFleet", dependencies: ["FleetModel", "FleetRelay", "Gossip", "Support"],
             swiftSettings: settings),
         // Only the format of packs.
         .target(name: "FleetPack", dependencies: ["Support", "OCI"], swiftSettings: settings),

@@ -95,6 +95,7 @@ NODE_ROWS = [
     *(Row(f"/api/v1/rollouts/{{name}}/{verb}", f"/api/v1/rollouts/absent/{verb}", {"POST": "administrator"}, {400}) for verb in ("plan", "promote", "retry", "rollback")),
     Row("SyncResponder.path", "/api/v1/fleet/sync?rollout=absent", {"GET": "settings"}, {404}),
     Row("PollRequest.path", "/api/v1/fleet/poll", {"GET": "nothing"}, {422}),
+    Row("RelayRoute.path", "/api/v1/fleet/relay", {"POST": "nothing"}, {422}),
     Row("PackResponder.path", "/api/v1/fleet/pack", {"POST": "settings"}, {422}),
     Row("/api/v1/pins", "/api/v1/pins?pattern=absent", {**reading("operator"), "POST": "operator", "DELETE": "operator"}, {200}),
     Row("/api/v1/peers", "/api/v1/peers", reading("operator"), {200}),

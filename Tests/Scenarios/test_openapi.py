@@ -28,7 +28,7 @@ OTHER_PATHS = {
     for path in (
         "cluster/rotation", "fetch/", "fleet/claim", "fleet/pack", "fleet/platforms", "fleet/poll",
         "fleet/replica", "fleet/sync", "head-office/join", "head-office/tokens", "names", "oidc/keys",
-        "fleet/diagnostics", "fleet/diagnostics/peer", "fleet/neighbor",
+        "fleet/relay", "fleet/diagnostics", "fleet/diagnostics/peer", "fleet/neighbor",
         "oidc/revocations", "sites/join", "sites/self", "tls/certificate",
         "clients/join", "clients/self", "clients/member",
     )

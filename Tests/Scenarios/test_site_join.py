@@ -250,7 +250,9 @@ class Join(SiteScenario):
 
         two.configure(f'[upstream]\nparent = "{one.url}"\n')
         self.assertNotIn("login.token", two.command("config", "show").stdout)
-        self.assertRegex(findings(two, "site"), "(?s)upstream.parent is not the site's head office.*registry.public = false blocks")
+        two.configure(f'[upstream]\nparent = "{link.url}"\n')
+        self.assertNotIn("login.token", two.command("config", "show").stdout)
+        self.assertRegex(findings(two, "site"), "(?s)pulls lack the site's login.*registry.public = false blocks")
 
     def test_explicit_settings_keep_their_effect(self):
         self.head_office()

@@ -14,7 +14,7 @@ from upstreams import Image, ModuleProxy, Registry
 
 PUBLIC = "198.51.100.7"
 OPEN = re.compile(
-    r"/(healthz|readyz|client-config(/(?!check).*)?|api/v1/(sites|clients)/(join|self)|api/v1/(head-office/join|fleet/poll)|v2/?|v2/token\?.*)"
+    r"/(healthz|readyz|client-config(/(?!check).*)?|api/v1/(sites|clients)/(join|self)|api/v1/(head-office/join|fleet/(poll|relay))|v2/?|v2/token\?.*)"
 )
 MANIFEST, MODULE = "/v2/library/app/manifests/1", "/example.com/lib/@v/v1.0.0.mod"
 

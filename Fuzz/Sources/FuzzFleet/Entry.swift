@@ -14,6 +14,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         precondition((try? SyncReply(parsing: reply.encoded)) == reply)
     }
     checkPoll(input)
+    checkSealedRequest(input, key: key)
     var sections = ReportSections()
     sections[ReportSections.Tag(1)] = input
     _ = SettingsReport(in: sections)
