@@ -2,9 +2,10 @@
 
 import contextlib
 import json
+import subprocess
 import threading
 
-from full_stores import MIB, data_directory, mount_disk
+from full_stores import MIB, data_directory, enter_mount_namespace, mount_disk
 from harness import wait_until
 from requirements import needs_root
 from rollouts import progress, site_of
@@ -43,8 +44,11 @@ class RunawayLog(threading.Thread):
 class FullDisk(SiteScenario):
     def node(self, configuration=None):
         node = super().node()
-        mount_disk(self, node, 96 * MIB)
+        self.mount(node)
         return node
+
+    def mount(self, node):
+        mount_disk(self, node, 96 * MIB)
 
     def setUp(self):
         super().setUp()
@@ -90,7 +94,7 @@ class FullDisk(SiteScenario):
         self.assertEqual(self.runs(), [self.good.digest, self.bad.digest, self.good.digest])
 
         doctor = self.hq.command("site", "doctor", "shop", "--offline", check=False).stdout
-        self.assertRegex(doctor, r"PROBLEM +(disk|data)")
+        self.assertRegex(doctor, r"(warning|PROBLEM) +disk +0 B of")
         self.assertIn("rollout till, revision 3: complete", self.hq.command("site", "logs", "shop").stdout)
         self.hq.command("site", "alarms", "shop", "--seen")
 
@@ -130,3 +134,25 @@ class FullDisk(SiteScenario):
         self.hq.command("rollout", "create", "kiosk", "--from", f"{self.repository}:stable", "--to", "ring=early")
         wait_until(lambda: progress(self.hq, "shop", "kiosk").get("state") == "complete", "the label takes effect")
         self.assertEqual(site_of(self.hq, "shop")["labels"], ["ring=early"])
+
+
+class ReservedForRoot(FullDisk):
+    """The shop's node is not root, as with the package. ext4 gives it none of the blocks that become free."""
+
+    def setUp(self):
+        super().setUp()
+        self.assertEqual((data_directory(self.shop) / "fleet/active.json").owner(), "nobody")
+
+    def mount(self, node):
+        enter_mount_namespace()
+        image, disk = node.folder / "disk", data_directory(node)
+        disk.mkdir(parents=True)
+        subprocess.run(["mkfs.ext4", "-q", "-b4096", "-m10", image, "96M"], check=True, capture_output=True)
+        subprocess.run(["mount", "-o", "loop", image, disk], check=True)
+        self.addCleanup(subprocess.run, ["umount", "--lazy", disk], check=True)
+
+    def machine(self, name, more=""):
+        node = super().machine(name, more)
+        data_directory(node).chmod(0o700)
+        subprocess.run(["chown", "-R", "nobody:", node.folder], check=True)
+        return node
