@@ -52,6 +52,18 @@ struct HeadOfficePlanTests {
         #expect(throws: CommandFailure.self) { try office.plan.rollBack(to: 9, author: nil) }
     }
 
+    @Test func revisionsWithTheSameContentDoNotDisplaceTheTargetOfARollback() throws {
+        var office = Office()
+        try office.create(2)
+        for replicas in 1...4 {
+            let content = Builds(app: 4).content
+            office.commit(try office.plan.create(draft(replicas: replicas), resolvedTo: content, author: nil))
+        }
+        office.commit(try office.plan.rollBack(to: nil, author: nil))
+        #expect(office.list?.restores == 1)
+        #expect(office.list?.withdrawn == [2, 3, 4, 5])
+    }
+
     @Test func aPromotionKeepsTheRevisionAndAppliesOnlyToIt() throws {
         var office = Office()
         try office.create(2, canaries: "shop-1")

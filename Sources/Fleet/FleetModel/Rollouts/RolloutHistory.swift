@@ -79,7 +79,7 @@ package struct RolloutHistory: Codable, Sendable, Equatable {
             let isUndone = rollout.restores.map { $0 < old.restores ?? old.revision } ?? false
             switch old.outcome {
             case .candidate: revisions[index].outcome = .withdrawn
-            case .released where rollout.promoted:
+            case .released where rollout.promoted, .superseded where isUndone:
                 revisions[index].outcome = isUndone ? .rolledBack : .superseded
             default: break
             }

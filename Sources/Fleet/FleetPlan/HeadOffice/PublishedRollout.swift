@@ -25,10 +25,21 @@ package struct PublishedRollout: Codable, Sendable {
             withdrawn.remove(restored)
         }
         while history.count > Self.historyLimit - (rollout.restores == nil ? 1 : 0) {
-            history.remove(at: history.firstIndex { withdrawn.contains($0.revision) } ?? 0)
+            history.remove(at: leastNeededPosition(before: rollout))
         }
         withdrawn.formIntersection(history.map(\.revision))
         history.append(rollout)
+    }
+
+    /// A withdrawn revision goes first, and then one whose content a later release repeats. Revisions that change only
+    /// the sites or the window therefore never displace the content to which a rollback returns.
+    private func leastNeededPosition(before next: Rollout) -> Int {
+        if let position = history.firstIndex(where: { withdrawn.contains($0.revision) }) { return position }
+        let releases = next.promoted ? history + [next] : history
+        let repeated = history.firstIndex { old in
+            releases.contains { $0.id > old.id && $0.content == old.content }
+        }
+        return repeated ?? 0
     }
 
     func restorable(before current: Rollout) -> [Rollout] {
