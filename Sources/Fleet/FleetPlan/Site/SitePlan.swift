@@ -126,7 +126,8 @@ package struct SitePlan: RolloutPlan {
         }
         var record = installed
         record?.review(rollout, at: view.site)
-        if isRejected || awaitsCanaries || !rollout.targets(view.site) { record?.earlySettings = nil }
+        let hasNothingToInstall = awaitsCanaries && missingRelease == nil
+        if isRejected || hasNothingToInstall || !rollout.targets(view.site) { record?.earlySettings = nil }
         save(record)
         stage = .choice
     }
@@ -288,13 +289,13 @@ package struct SitePlan: RolloutPlan {
 
     /// The new revision may lift the distributed rule that denies its content.
     private mutating func applySettingsEarly(orFail reason: String) {
-        let settings = rollout.content.settings ?? ""
-        guard purpose == .newest, view.acceptsSettings, var record = installed,
-            settings != record.settings ?? ""
-        else { return fail(reason) }
-        guard isDue(rollout) else {
-            let waiting = RolloutProgress(.waiting, survey.waiting(forWindowOf: rollout).detail)
-            return abort(with: .finish(waiting))
+        let settings = revision.content.settings ?? ""
+        guard view.acceptsSettings, var record = installed, settings != record.settings ?? "" else {
+            return fail(reason)
+        }
+        guard isDue(revision) else {
+            let waiting = RolloutProgress(.waiting, survey.waiting(forWindowOf: revision).detail)
+            return abort(with: .finish(report(of: waiting) ?? waiting))
         }
         record.earlySettings = settings
         abort(with: .finish(Self.waitingForSettings), saving: record)
