@@ -46,6 +46,11 @@ package struct RunRecord: Codable, Sendable, Equatable {
         target.isOffered && !status(of: target.revision).hasResult && isInWindow(target, at: time)
     }
 
+    /// Whether the last run was of this content and has failed, even if it is to be retried.
+    package func hasFailed(_ target: RunTarget) -> Bool {
+        status.state == .failed && describes(target.revision)
+    }
+
     private func status(of revision: SiteRelease.Revision) -> RunStatus {
         guard describes(revision) else { return RunStatus(.pending) }
         let isRetried = status.state == .failed && revision.retry ?? 0 > retry ?? 0

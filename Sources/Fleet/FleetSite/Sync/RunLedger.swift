@@ -125,6 +125,10 @@ package final class RunLedger: Sendable {
         if let status = status(of: name), let active = records.records.value[name]?.active {
             results.add(status, of: active.revision)
         }
+        // A retry makes the status pending, and another machine's success must not outweigh the failure meanwhile.
+        if let target = target(of: name), runs.value[name]?.hasFailed(target) == true {
+            results[target.revision.number] = .failed
+        }
         for row in clientNodes.value.rows.values {
             if let last = row.report.lastRuns[name] { results.add([last: .succeeded]) }
             guard let progress = row.report.rollouts[name]?.progress, let status = progress.run,
