@@ -98,32 +98,44 @@ struct RolloutStore {
     func switchTags(of contents: [Rollout.Content], activating incoming: Rollout? = nil, for name: String)
         async throws -> Switch
     {
-        let tags = Set(try contents.flatMap { try $0.tags(prefetcher).keys })
-        return try await records.tagLock.locked {
+        try await records.tagLock.locked {
             // Clients can pull the revision as soon as its tags have moved.
             await environment.watchPulls(of: name, records.records.value[name], isNew: true)
-            let shared = sharedTags(of: contents, activating: incoming)
-            var moved: [String: [Reference]] = [:]
-            var missing: [String: ReferenceName] = [:]
-            for tag in tags {
-                guard let winner = shared.winner(of: tag.text),
-                    let target = try winner.image.tagTarget(prefetcher)
-                else { continue }
-                guard let manifest = try await store.peekReference(target.link) else {
-                    missing[winner.rollout] = target.link
-                    continue
-                }
-                let current = try await store.peekReference(tag)
-                guard current?.digest != manifest.digest || current?.access != manifest.access else {
-                    continue
-                }
-                moved[winner.rollout, default: []].append(Self.reference(tag, to: manifest))
+            var moves = try await moves(of: contents, activating: incoming)
+            if moves.moved.keys.contains(where: { $0 != name }) {
+                // The winner of a shared tag may have saved its record, and not switched its other tags yet.
+                let active = records.records.value.values.map(\.active.content)
+                moves = try await self.moves(of: contents + active, activating: incoming)
             }
             // A revision's tags move together or not at all.
-            let references = moved.filter { missing[$0.key] == nil }.flatMap(\.value)
+            let references = moves.moved.filter { moves.missing[$0.key] == nil }.flatMap(\.value)
             if !references.isEmpty { try await store.setReferences(references, evenIfFull: true) }
-            return Switch(standing: shared.standing(of: name), missingManifest: missing[name])
+            return Switch(standing: moves.shared.standing(of: name), missingManifest: moves.missing[name])
         }
+    }
+
+    /// The tags that do not point to their winners, and a manifest that a winner lacks. Both are by the winner's name.
+    private struct Moves {
+        let shared: SharedTags
+        var moved: [String: [Reference]] = [:]
+        var missing: [String: ReferenceName] = [:]
+    }
+
+    private func moves(of contents: [Rollout.Content], activating incoming: Rollout?) async throws -> Moves {
+        var moves = Moves(shared: sharedTags(of: contents, activating: incoming))
+        for tag in Set(try contents.flatMap { try $0.tags(prefetcher).keys }) {
+            guard let winner = moves.shared.winner(of: tag.text),
+                let target = try winner.image.tagTarget(prefetcher)
+            else { continue }
+            guard let manifest = try await store.peekReference(target.link) else {
+                moves.missing[winner.rollout] = target.link
+                continue
+            }
+            let current = try await store.peekReference(tag)
+            guard current?.digest != manifest.digest || current?.access != manifest.access else { continue }
+            moves.moved[winner.rollout, default: []].append(Self.reference(tag, to: manifest))
+        }
+        return moves
     }
 
     private static func reference(_ tag: ReferenceName, to manifest: Reference) -> Reference {
