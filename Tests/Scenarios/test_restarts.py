@@ -59,7 +59,10 @@ class RestartScenario(SettingsScenario):
             wait_until(lambda node=node: node.command("peers").stdout.count("alive") >= len(nodes) - 1, "the nodes have met")
 
     def await_states(self, *states):
-        wait_until(lambda: sorted(self.states()) == sorted(states), f"the settings are {states}", 120)
+        try:
+            wait_until(lambda: sorted(self.states()) == sorted(states), f"the settings are {states}")
+        except AssertionError as error:
+            raise AssertionError(f"{error}:\n{self.shown()}\n{self.shop.log}") from None
 
     def use_own_program(self, node):
         """Gives the node a copy of the program, which the test may change."""
@@ -80,8 +83,6 @@ class Site(RestartScenario):
     def test_the_nodes_execute_their_program_one_after_another(self):
         nodes = self.start_site(2)
         before = [(identity(node), process_file(node, "auxv").read_bytes(), event_queues(node)) for node in nodes]
-        # Somebody is editing the file.
-        self.shop.write("cluster.toml", "[node")
         self.configure("limits.idle_timeout=70s")
         self.await_states("applied", "applied")
         first, second = sorted(nodes, key=lambda node: time_of(node, RESTARTING))
@@ -163,6 +164,15 @@ class Process(RestartScenario):
         self.configure("limits.idle_timeout=72s")
         self.reaches("applied")
         self.assertEqual(self.shop.log.count("node identity"), 3)
+
+    def test_a_configuration_file_that_is_being_edited_is_not_read(self):
+        self.shop = self.enrolled_shop("shop")
+        request = self.delay_stop(self.shop)
+        self.configure("limits.idle_timeout=70s")
+        wait_until(lambda: RESTARTING in self.shop.log, "the node restarts")
+        self.shop.write("cluster.toml", "[node")
+        request.close()
+        self.reaches("applied")
 
     def test_a_failed_execution_ends_the_process_with_an_error(self):
         program = self.start_shop()

@@ -80,6 +80,15 @@ import Testing
         #expect(restarts.count == 1)
     }
 
+    @Test mutating func theResultOfANeighborsSecondAttemptIsAwaited() {
+        let failure = RestartStatus.Failure(digest: SettingsLayer.digest(of: settings), reason: "power cut")
+        offer(beside: RestartStatus(.restarting, failure: failure))
+        link.run(seconds: 5)
+        answer(RestartStatus(.idle))
+        link.run(seconds: 1)
+        #expect(restarts.count == 1 && link.problems.isEmpty)
+    }
+
     @Test mutating func settingsThatAreWithdrawnDuringTheWaitCauseNoRestart() {
         offer(beside: RestartStatus(.restarting))
         link.run(seconds: 5)

@@ -63,7 +63,8 @@ struct RestartTurn: Sendable {
         for neighbor in neighbors {
             guard let status = neighbor.status else { continue }
             answers[neighbor.key] = Answer(phase: status.phase, time: now)
-            if let failure = status.failure, failure.digest == digest {
+            // A neighbor that is not idle may be trying the settings again.
+            if status.phase == .idle, let failure = status.failure, failure.digest == digest {
                 return .giveUp(
                     reason: "they were not tried, because they failed on \(neighbor.name): \(failure.reason)")
             }
