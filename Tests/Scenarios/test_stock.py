@@ -103,6 +103,7 @@ class Stocking(RolloutScenario):
         self.assertIn(f"the head office lacks parts of {APP}:v1", self.hq.command("rollout", "rollback", "till").stderr)
 
         self.source.hook = lambda request: None
+        self.hq.command("reload")
         stocked(self.hq)
         self.assertEqual(problems(self.hq), {})
 
@@ -144,8 +145,8 @@ class Stocking(RolloutScenario):
         self.pull(self.hq, image.digest, image)
 
     def test_a_full_store_is_named_and_causes_no_repeated_downloads(self):
-        image = Image("large", random.Random(1).randbytes(6_000_000))
-        self.office(image, more='[store]\ncapacity = "4 MiB"\n')
+        image = Image("large", random.Random(1).randbytes(70_000_000))
+        self.office(image, more='[store]\ncapacity = "64 MiB"\n')
         self.create()
         wait_until(lambda: "beside its pinned content" in json.dumps(stock(self.hq)), "the space is measured")
         self.source.requests.clear()
@@ -159,6 +160,7 @@ class Stocking(RolloutScenario):
         office = self.node()
         shutil.copytree(RELEASED / "office", office.folder / ".local/share/edgenode")
         registry = self.serve(Registry())
+        (office.folder / ".local/share/edgenode/node.key").chmod(0o600)
         office.configure(self.upstream(registry))
         office.start()
         history = json.loads(office.command("rollout", "history", "till", "--json").stdout)
@@ -215,7 +217,7 @@ class DeletedTags(RolloutScenario):
         proxy = self.serve(ModuleProxy())
         self.office(Image("old"), more=f'[go]\nupstreams = "{proxy.url}"\n')
         program = self.hq.write("go.mod", "module till.test\ngo 1.22\nrequire lib.test/a v1.0.0\n")
-        sources = "--from", program, "--from", "lib.test/b@v1.0.0", "--from", "lib.test/c@latest"
+        sources = "--toolchain", "none", "--from", program, "--from", "lib.test/b@v1.0.0", "--from", "lib.test/c@latest"
         self.release(*sources)
         proxy.hook = lambda request: (410, {"Content-Type": "text/plain"}, b"gone")
         self.source.add("app", "v1", Image("fix"))

@@ -1,4 +1,5 @@
 import ChunkStore
+import GoProxyCore
 import HTTPFront
 import Logging
 import OCI
@@ -79,6 +80,7 @@ final class BlobEndpoint: Sendable {
         {
             return Found(cached)
         }
+        if admitted.request.wantsRenewal { misses.forget(name) }
         var requester = await access.requester(for: admitted, probe: probe(digest, repository, size: nil))
         while true {
             let opened: FetchCoordinator.Opened

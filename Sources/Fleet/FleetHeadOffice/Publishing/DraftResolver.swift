@@ -84,7 +84,9 @@ struct DraftResolver {
         {
             let repository = try prefetcher.directory.image(parsing: selector.repository).repository
             let held = reusable(in: repository)
-            let tags = held.filter { $0.revision == held.first?.revision }.compactMap(\.image.tag)
+            let matching = Set(selector.select(from: held.compactMap(\.image.tag)).map(\.text))
+            let source = held.first { matching.contains($0.image.tag ?? "") }?.revision
+            let tags = held.filter { $0.revision == source }.compactMap(\.image.tag)
             selected = selector.select(from: tags).map { ImageReference(repository, tag: $0, digest: nil) }
             guard !selected.isEmpty else { throw failure }
         }

@@ -47,6 +47,13 @@ struct RevisionContent: Sendable {
         self.office = office
     }
 
+    /// For the parts that a revision cannot do without.
+    var revalidating: Prefetcher {
+        var revalidating = prefetcher
+        revalidating.content = RevalidatingContent(base: prefetcher.content)
+        return revalidating
+    }
+
     /// Returns the items of which a part is missing, or that cannot be examined. It asks no upstream.
     func missingItems() async -> [Item] {
         var missing: [Item] = []
@@ -63,8 +70,8 @@ struct RevisionContent: Sendable {
         case .module(_, let files):
             return try await prefetcher.examine([], files)
         case .image(let image, _):
-            if fetchesManifests { _ = try await prefetcher.resolve(image, revalidates: false) }
-            let prefetcher = try await prefetcher.widened(for: image)
+            if fetchesManifests { _ = try await revalidating.resolve(image, revalidates: false) }
+            let prefetcher = try await revalidating.widened(for: image)
             return fetchesManifests
                 ? try await prefetcher.survey([image]) : try await prefetcher.examine([image], [])
         case .hostedImage(let image, _):

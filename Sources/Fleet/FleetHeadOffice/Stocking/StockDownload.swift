@@ -86,7 +86,7 @@ struct StockDownload {
         report(progress)
         let parts = try await content.missingParts(of: item, fetchesManifests: true)
         if attempt.measuresSpace { try await reserve(parts.neededBytes) }
-        try await prefetcher.fetch(parts.missing) { [report] bytes in
+        try await content.revalidating.fetch(parts.missing) { [report] bytes in
             var current = progress
             current.fetchedBytes += bytes
             report(current)
