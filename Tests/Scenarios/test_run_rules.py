@@ -97,9 +97,9 @@ class Variants(RuleScenario):
 
         self.create(source=f"{APP}:v2")
         self.assert_succeeds(self.wait(self.hq, "--run"))
-        self.cut(busy)
-        busy.command("rollout", "rollback", "till")
-        wait_until(lambda: runs(busy) == [3, 2], "the rollback runs outside the window of revision 2")
+        self.cut(new)
+        new.command("rollout", "rollback", "till")
+        wait_until(lambda: runs(new) == [2, 3, 2], "the rollback runs outside the window of revision 2")
 
     def test_a_retry_reaches_a_site_that_was_offline_and_wait_awaits_the_new_result(self):
         self.office(*IMAGES)
