@@ -23,6 +23,7 @@ package struct HeadOfficePlan: Sendable {
     /// A site must not be able to use up the numbers.
     private static let serialLead: Int64 = 366 * 86400
     private static let revisionLead = 10_000
+    private static let withdrawnLimit = 100
 
     let name: String
     /// The newest list of any signer. It may be a removal.
@@ -107,7 +108,10 @@ package struct HeadOfficePlan: Sendable {
         var log = history ?? RolloutHistory(name: name)
         log.record(rollout, author: author)
         var rollout = rollout
-        let withdrawn = log.revisions.filter(\.outcome.isAbandoned).map(\.revision)
+        // A log that was rebuilt from a site's list lacks the revisions that this list names as withdrawn.
+        let abandoned =
+            log.revisions.filter(\.outcome.isAbandoned).map(\.revision) + (current?.withdrawn ?? [])
+        let withdrawn = Array(Set(abandoned).sorted().suffix(Self.withdrawnLimit))
         rollout.withdrawn = withdrawn.isEmpty ? nil : withdrawn
         // A site that was offline has yet to hear of the retry.
         rollout.retry = rollout.retry ?? current?.retry
