@@ -28,6 +28,11 @@ extension NeighborState {
         return !decidesAlike && neighbor.isConnected == true
     }
 
+    /// Whether this node leaves the neighbor out when it ranks the replicas, because only this node can download.
+    package func replaces(asReplica neighbor: NeighborState) -> Bool {
+        isConnected == true && neighbor.isConnected == false
+    }
+
     /// Returns the number of each revision that the neighbor serves, and that this node has yet to switch to.
     package func revisionsAhead(at neighbor: NeighborState) -> [String: Int] {
         var ahead: [String: Int] = [:]

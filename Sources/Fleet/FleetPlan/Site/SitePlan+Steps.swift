@@ -9,7 +9,7 @@ package struct SiteView: Sendable {
     package var name: String
     package var site: SiteIdentity
     package var acceptsSettings = true
-    /// The other nodes of the zone that are up.
+    /// The other nodes of the zone that are up, and that can be replicas.
     package var neighbors: [NodeID] = []
     /// The site's local time. While it is unknown, all windows are closed.
     package var time: WeekTime?

@@ -40,6 +40,7 @@ actor NeighborFollower {
         var backoff = Backoff(initial: .milliseconds(500), maximum: .seconds(300))
         while !Task.isCancelled {
             let version = exchange.snapshot.value.version
+            noteCutOffNeighbors()
             let hasProfile = await followProfile(adopt)
             let hasRollouts = await followRollouts()
             if hasProfile, hasRollouts { backoff.reset() }
@@ -58,6 +59,12 @@ actor NeighborFollower {
             let hasRollbacks = await self.followRollbacks()
             return hasLists && hasRollbacks
         }
+    }
+
+    private func noteCutOffNeighbors() {
+        let snapshot = exchange.snapshot.value
+        let cutOff = snapshot.neighbors.filter { snapshot.own.state.replaces(asReplica: $0.state) }
+        agent.cutOffNeighbors.update { $0 = Set(cutOff.map(\.member.node)) }
     }
 
     // MARK: the profile

@@ -56,6 +56,7 @@ struct RolloutInstaller {
 
     var view: SiteView {
         var view = Self.view(environment)
+        view.neighbors.removeAll(where: agent.cutOffNeighbors.value.contains)
         view.records = records.records.value
         view.runs = agent.runs.results(of: name)
         return view

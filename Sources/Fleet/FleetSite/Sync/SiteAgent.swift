@@ -33,6 +33,8 @@ actor SiteAgent {
     nonisolated let wakeUps = Watched(0)
     /// The number of each active revision whose tags are switched, and that has been through a pass.
     nonisolated let settled = Watched<[String: Int]>([:])
+    /// The neighbors that cannot reach the head office, while this node can.
+    nonisolated let cutOffNeighbors = Watched<Set<NodeID>>([])
     let library: RolloutLibrary
     let records: SiteRecords
     let runs: SiteRuns
@@ -160,8 +162,7 @@ actor SiteAgent {
     private func followActivations() async {
         var known: [String: Activation] = [:]
         while let all = try? await records.records.wait(until: { [known] in Self.activations(in: $0) != known
-            })
-        {
+        }) {
             let current = Self.activations(in: all)
             wake()
             for name in Set(known.keys).union(current.keys) where known[name] != current[name] {
