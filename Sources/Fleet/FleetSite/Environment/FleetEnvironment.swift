@@ -203,8 +203,8 @@ package struct FleetEnvironment: Sendable {
         return nil
     }
 
-    var trustsAnySigner: Bool {
-        !settings.trustedKeys.isEmpty || members.contains { $0.roles.contains(.rollout) }
+    var trustedSigners: Set<NodeID> {
+        Set(settings.trustedKeys + members.filter { $0.roles.contains(.rollout) }.map(\.node))
     }
 
     func trusts(_ signer: NodeID) -> Bool {

@@ -50,6 +50,8 @@ final class NeighborExchange: Sendable {
         /// Identifies the site in a request. Nil if the node takes no part.
         var site: String?
         var members: [Member] = []
+        /// The keys whose lists the node accepts.
+        var signers: Set<NodeID> = []
     }
 
     struct Snapshot: Sendable {
@@ -101,7 +103,9 @@ final class NeighborExchange: Sendable {
         // The nodes of a head office replicate their rollouts instead.
         guard !current.inventory.exists, current.profile?.isRemoved != true else { return Own() }
         let site = current.siteKeys == nil ? Self.digest(of: Array(current.site.name.utf8)) : "enrolled"
-        return Own(state: describe(), site: site, members: Self.members(in: current))
+        return Own(
+            state: describe(), site: site, members: Self.members(in: current), signers: current.trustedSigners
+        )
     }
 
     private static func members(in environment: FleetEnvironment) -> [Member] {

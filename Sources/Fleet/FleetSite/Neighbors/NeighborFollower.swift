@@ -82,7 +82,7 @@ actor NeighborFollower {
     // MARK: lists
 
     private func followLists() async -> Bool {
-        guard environment.value.trustsAnySigner else { return true }
+        guard !environment.value.trustedSigners.isEmpty else { return true }
         // A new machine's first reply decides which rollouts ignore their windows, unless no reply can arrive.
         guard records.initialRollouts.value != nil || exchange.snapshot.value.own.state.isConnected == false
         else { return true }

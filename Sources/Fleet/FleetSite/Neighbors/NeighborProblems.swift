@@ -6,8 +6,8 @@ import Support
 
 /// Reports that this node has long served another revision than its neighbors.
 struct NeighborProblems {
-    /// How long the nodes may serve different revisions, in intervals.
-    private static let tolerance = 10
+    /// How long the nodes may serve different revisions.
+    private static func tolerance(interval: Duration) -> Duration { max(interval * 10, .seconds(30)) }
 
     let exchange: NeighborExchange
     let environment: Watched<FleetEnvironment>
@@ -21,7 +21,7 @@ struct NeighborProblems {
             let now = current.clock.now
             let lags = Self.lags(in: snapshot)
             behindSince = Dictionary(uniqueKeysWithValues: lags.keys.map { ($0, behindSince[$0] ?? now) })
-            let deadlines = behindSince.mapValues { $0 + current.settings.interval * Self.tolerance }
+            let deadlines = behindSince.mapValues { $0 + Self.tolerance(interval: current.settings.interval) }
             let lasting = lags.filter { deadlines[$0.key] ?? now <= now }.sorted { $0.key < $1.key }
             logger.problems.set(lasting.map(\.value), for: .site("neighbors"))
 
