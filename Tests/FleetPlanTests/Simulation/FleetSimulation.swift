@@ -1,225 +1,135 @@
 import FleetModel
-import FleetPlan
-import Gossip
-import ServerTesting
 
-struct Violation: Error, CustomStringConvertible {
-    let description: String
-
-    init(_ description: String) { self.description = description }
-}
-
-/// The true time and history, against which the simulation checks the nodes.
-struct SimulatedWorld {
-    static let interval = Duration.seconds(6 * 3600)
-
-    var random: SeededRandom
-    var now: Int64 = 1_800_000_000
-    var instant = ContinuousClock.now
-    var hasFaults = true
-    /// The builds that the head office's own tags point to.
-    var pushed = Builds(app: 0)
-    var releases: Set<Builds> = []
-    var promoted: Set<Builds> = []
-
-    mutating func below(_ limit: Int) -> Int { Int(random.next() % UInt64(limit)) }
-    mutating func fault(oneIn count: Int) -> Bool { hasFaults && below(count) == 0 }
-}
-
-/// A head office and 50 sites, of which three are canaries. Each round is one report interval.
+/// Runs one seed: days of commands and faults, a time without faults, and at last the operator's remedies.
 struct FleetSimulation {
-    private static let name = "till"
+    let world: SimulatedWorld
+    private let fleet: SimulatedFleet
+    private let person: SimulatedOperator
+    private var faults: SimulatedFaults
+    private var status = FleetStatus()
 
-    private var world: SimulatedWorld
-    private var sites: [SimulatedSite]
-    private var inventory = SiteDirectory()
-    private var list: Rollout?
-    private var record: PublishedRollout?
-    private var backup: (list: Rollout?, record: PublishedRollout?)
-    private var table = FleetTable()
-    private var trials = CanaryTrials()
-    private var isOfficeUp = true
-    private var keys = 50
-    /// How often each kind of event has occurred.
-    private(set) var events: [String: Int] = [:]
-
-    init(seed: UInt64) {
-        world = SimulatedWorld(random: SeededRandom(seed: seed))
-        sites = (0..<50).map { number in
-            let site = SiteIdentity(name: "shop-\(number)", labels: number < 3 ? ["ring=first"] : [])
-            return SimulatedSite(
-                view: SiteView(node: nodeID(number), name: site.name, site: site),
-                zoneOffset: Int64(number % 24) * 3600)
-        }
-        enroll()
+    init(seed: UInt64, bug: PlantedBug? = nil, isTraced: Bool = false) {
+        world = SimulatedWorld(seed: seed, bug: bug, isTraced: isTraced)
+        fleet = SimulatedFleet(world)
+        person = SimulatedOperator(fleet: fleet)
+        faults = SimulatedFaults(fleet)
     }
 
-    /// Runs three days with faults, and then waits for all sites to converge.
-    mutating func run() throws {
-        for _ in 0..<12 {
-            try operate()
-            for index in sites.indices { disturb(index) }
-            _ = try round()
+    private var shownSites: [(SimulatedSite, FleetStatus.Site)] { Array(zip(fleet.sites, status.sites)) }
+
+    mutating func run() {
+        for name in SimulatedOperator.rollouts { person.releaseFix(name) }
+        for _ in 0..<14 {
+            runRound()
+            faults.disturb()
+            for _ in 0..<world.below(6) { person.runRandomCommand() }
         }
         world.hasFaults = false
-        isOfficeUp = true
-        for _ in 0..<24 {
-            for index in sites.indices { try repair(index) }
-            let complete = try round()
-            guard let list else { return }
-            if complete == sites.count, list.promoted { return }
-            // The operator follows the advice of the messages.
-            if plan.lostList != nil || record?.draft.canarySeconds == RolloutDraft.manualPromotion {
-                commit(try plan.promote(id: nil, author: nil))
+
+        // The lasting faults are still there, and many revisions are waiting.
+        for name in SimulatedOperator.rollouts where world.chance(oneIn: 3) {
+            person.releaseBrokenCandidate(name)
+        }
+        faults.damageReleases()
+        runRound()
+        runRound()
+        for (site, shown) in shownSites { site.checkActiveReleases(shown: shown) }
+
+        faults.end()
+        settle()
+        checkSettledSites()
+
+        faults.restoreWAN()
+        person.applyRemedies()
+        settle(until: \.isComplete)
+        checkSettledSites()
+        checkConvergence()
+    }
+
+    private mutating func runRound() {
+        world.hasEnded = !world.violations.isEmpty
+        guard !world.hasEnded else { return }
+        world.advance(by: SimulatedWorld.round)
+        world.log("--- round at \(world.now % 10_000_000)")
+        let office = fleet.office
+        let activity = world.activity
+        fleet.runRound()
+        for site in fleet.sites {
+            for index in site.running {
+                site.nodes[index].checkAfterRound(hasChanged: world.activity != activity)
             }
         }
-        throw Violation("the sites do not converge")
-    }
-
-    private mutating func enroll() {
-        inventory = SiteDirectory(
-            sites.map { site in
-                var record = SiteRecord(id: site.view.name, name: site.view.name)
-                record.labels = site.view.site.labels
-                record.nodes = [SiteRecord.Node(key: site.key, name: site.view.name, enrolled: 0)]
-                return record
-            })
-    }
-
-    // MARK: the head office
-
-    private var plan: HeadOfficePlan {
-        let reported = table.rows.values.compactMap { $0.signed.report.rollouts[Self.name] }
-        return HeadOfficePlan(
-            Self.name, last: list, isOwn: true, record: record, reported: reported, now: world.now)
-    }
-
-    private mutating func commit(_ change: HeadOfficePlan.Change?) {
-        guard let change else { return }
-        record = change.record
-        guard let next = change.list else { return }
-        list = next
-        world.releases.insert(Builds(next.content))
-        if next.promoted { world.promoted.insert(Builds(next.content)) }
-    }
-
-    private mutating func operate() throws {
-        isOfficeUp = !world.fault(oneIn: 10)
-        switch list == nil ? 0 : world.below(16) {
-        case 0..<5:
-            world.pushed.app += 2
-            if world.below(2) == 0 { world.pushed.database += 2 }
-            var next = draft(
-                canaries: world.below(2) == 0 ? "ring=first" : nil,
-                window: world.below(2) == 0 ? "22:00-10:00" : nil)
-            next.canarySeconds = world.below(2) * 3600
-            commit(try plan.create(next, resolvedTo: world.pushed.content, author: nil))
-        case 5:
-            guard let change = try? plan.rollBack(to: nil, author: nil) else { break }
-            events["rollback", default: 0] += 1
-            commit(change)
-        case 6: commit(try plan.promote(id: nil, author: nil))
-        case 7: trials = CanaryTrials()
-        case 8, 9: backup = (list, record)
-        case 10 where backup.list != nil:
-            (list, record) = backup
-            table = FleetTable()
-            trials = CanaryTrials()
-        default: break
+        status = office.status
+        for (site, shown) in shownSites {
+            site.checkStatus(shown, at: office)
+            for progress in shown.rollouts.values { world.see(progress.state) }
+        }
+        guard office.isUp else { return }
+        for list in office.observeCanaries(in: status) {
+            for (site, shown) in shownSites { site.checkPromotion(of: list, shown, at: office) }
+            world.note(.canaryPassed, list.name)
+            office.promote(list.name)
         }
     }
 
-    // MARK: the sites
+    /// Runs until nothing has happened for so long that every window has been open.
+    /// - Parameter isDone: can end the wait after one quiet round.
+    private mutating func settle(until isDone: (FleetStatus) -> Bool = { _ in false }) {
+        var quietRounds = 0
+        for _ in 0..<30 {
+            let before = world.activity
+            runRound()
+            quietRounds = world.activity == before ? quietRounds + 1 : 0
+            if quietRounds >= (isDone(status) ? 1 : 3) { return }
+        }
+        world.expect(.convergence, false, "the fleet does not settle")
+    }
 
-    private mutating func disturb(_ index: Int) {
-        switch world.below(100) {
-        case 0..<20: sites[index].isLinkUp = true
-        case 20..<26: sites[index].isLinkUp = false
-        case 26..<30: sites[index].memory = SimulatedSite.Memory()
-        case 30..<34: sites[index].capacity = 2 + world.below(4)
-        case 34..<37: sites[index].clockError = Int64(world.below(200_000) - 100_000) * 3601
-        case 37:
-            table.remove(sites[index].view.node)
-            keys += 1
-            sites[index] = SimulatedSite(view: sites[index].view, zoneOffset: sites[index].zoneOffset)
-            sites[index].view.node = nodeID(keys)
-            enroll()
-        case 38, 39: try? rollBackLocally(index, to: nil)
-        default: break
+    private func checkSettledSites() {
+        let lists = fleet.office.lists
+        let obtainable = lists.filter { fleet.isObtainable($0.namedContent.builds) }
+        for (site, shown) in shownSites {
+            site.checkProfileAndLists(lists, shown: shown)
+            site.checkActiveReleases(shown: shown)
+            for node in site.nodes where node.isIdle { node.checkTagOwners(isSettled: true) }
+            site.checkAgreement(on: obtainable)
+            site.checkProgramsHaveRun(obtainable)
         }
     }
 
-    private mutating func repair(_ index: Int) throws {
-        sites[index].isLinkUp = true
-        sites[index].capacity = 64
-        guard let list = sites[index].disk.list, sites[index].disk.installed?.rejected == list.content else {
-            return
-        }
-        try rollBackLocally(index, to: list.revision)
-    }
-
-    private mutating func rollBackLocally(_ index: Int, to revision: Int?) throws {
-        guard let list = sites[index].disk.list else { return }
-        try sites[index].disk.installed?.rollBack(from: list, to: revision)
-        sites[index].memory.progress = SiteProgress()
-        sites[index].hasUnreportedRollback = true
-        sites[index].restartWorker()
-    }
-
-    private mutating func exchangeReport(_ index: Int) {
-        let isReachable = isOfficeUp && sites[index].isLinkUp
-        _ = sites[index].memory.windows.synchronize(with: isReachable ? world.now : nil, at: world.instant)
-        guard isReachable else { return }
-        let signed = sites[index].report(sequence: UInt64(world.now))
-        _ = table.record(signed, isEnrolled: true, now: world.now * 1000)
-        sites[index].memory.knowsTime = true
-        sites[index].hasUnreportedRollback = false
-        if let lost = sites[index].disk.list, lost.serial > list?.serial ?? 0 {
-            events["recovery", default: 0] += 1
-            commit(plan.recover(lost))
-        }
-        let offers = SyncReply(to: signed.report, sequence: 0, rollouts: [list].compactMap(\.self)).offers
-        if sites[index].disk.isInitial == nil { sites[index].disk.isInitial = !offers.isEmpty }
-        guard !offers.isEmpty else { return }
-        sites[index].disk.list = list
-        sites[index].restartWorker()
-    }
-
-    /// Returns the number of sites that the head office shows as complete.
-    private mutating func round() throws -> Int {
-        world.now += SimulatedWorld.interval.components.seconds
-        world.instant += SimulatedWorld.interval
-        for index in sites.indices {
-            exchangeReport(index)
-            // A busy machine reports again before it has started on a new list.
-            if !world.fault(oneIn: 8) { try sites[index].work(&world) }
-        }
-        guard let list else { return 0 }
-        let status = table.status(of: [list], expecting: [], inventory: inventory, now: world.now * 1000)
-        let builds = Builds(list.content)
-        func serves(_ site: SimulatedSite) -> Bool {
-            site.hasUnreportedRollback || site.disk.tags == builds && builds.mask & ~site.disk.layers == 0
-                // A restored head office cannot know what a site has been given since.
-                || site.disk.list?.serial ?? 0 > list.serial
-        }
-        for site in status.sites {
-            guard let progress = site.rollouts[Self.name] else {
-                throw Violation("\(site.name) is not counted")
+    private func checkConvergence() {
+        for (site, shown) in shownSites {
+            world.expect(
+                .convergence, shown.state == .ok,
+                "\(site.name) stays \(shown.state): \(shown.problems.map(\.problem))")
+            for (name, progress) in shown.rollouts.sorted(by: { $0.key < $1.key }) {
+                world.expect(
+                    .convergence, progress.state == .complete,
+                    "\(name) stays \(progress.label) at \(site.name): \(progress.detail ?? "")")
             }
-            events[progress.state.rawValue, default: 0] += 1
-            guard progress.state == .complete, let index = Int(site.name.dropFirst(5)), !serves(sites[index])
-            else { continue }
-            throw Violation("\(site.name) is shown as complete, but does not serve the revision")
+            site.checkNamedWinners(fleet.office.lists)
         }
-        if !list.promoted, let seconds = record?.draft.canarySeconds,
-            trials.observe(list, in: status, for: seconds, at: world.instant)
-        {
-            guard sites[..<3].allSatisfy(serves) else {
-                throw Violation("a canary has not had the candidate")
-            }
-            events["promotion", default: 0] += 1
-            commit(try plan.promote(id: list.id, author: nil))
-        }
-        return status.rollouts.first?.complete ?? 0
     }
+}
+
+extension SimulatedNode {
+    fileprivate mutating func checkAfterRound(hasChanged: Bool) {
+        checkAfterStep()
+        if hasChanged { checkRollbackAtSite() }
+        if isIdle { checkTagOwners(isSettled: false) }
+    }
+}
+
+extension SimulatedWorld {
+    fileprivate func see(_ state: RolloutProgress.State) {
+        let events: [RolloutProgress.State: SimulatedEvent] = [
+            .failed: .shownFailed, .rolledBack: .shownRolledBack, .pending: .shownPending,
+            .fetching: .shownFetching, .waiting: .shownWaiting, .complete: .shownComplete,
+        ]
+        if let event = events[state], !self.events.contains(event) { note(event) }
+    }
+}
+
+extension FleetStatus {
+    fileprivate var isComplete: Bool { rollouts.allSatisfy { $0.complete == $0.sites } }
 }

@@ -1,0 +1,66 @@
+import FleetModel
+
+/// All machines of a site serve the same revision, and a rollback at the site lasts.
+extension SimulatedNode {
+    func checkRollbackLasts(activating revision: Rollout) {
+        let name = revision.name
+        guard let rollback = context.site.rollbacks[name], rollback.isBinding,
+            history.active[name]?.cause == .siteRollback
+        else {
+            return
+        }
+        world.expect(
+            .siteAgreement, revision.content != rollback.rejected,
+            "\(self.name) undoes the rollback of \(name)")
+    }
+}
+
+extension SimulatedSite {
+    /// While a site waits for the canaries, its nodes move only forward, to the released revision. A node stays where it is
+    /// if there is none, or if it got a later candidate while the site was a canary.
+    func hasRevisionToInstall(_ list: Rollout) -> Bool {
+        if list.promoted || list.isCanary(profile.site) { return true }
+        guard let released = list.releasedRevision, released.targets(profile.site) else { return false }
+        return nodes.allSatisfy { $0.history.active[list.name]?.revision.id ?? 0 <= released.id }
+    }
+
+    private func isDecided(_ list: Rollout) -> Bool {
+        !list.targets(profile.site) || hasRevisionToInstall(list)
+    }
+
+    /// Call it when the fleet has settled.
+    func checkAgreement(on lists: [Rollout]) {
+        let first = nodes[0]
+        for list in lists where list.targets(profile.site) {
+            let name = list.name
+            for node in nodes {
+                world.expect(
+                    .siteAgreement, node.disk.lists[name]?.serial == list.serial,
+                    "\(node.name) lacks the newest list of \(name)")
+            }
+            guard hasRevisionToInstall(list) else { continue }
+            let content = first.history.active[name]?.content
+            for node in nodes {
+                world.expect(
+                    .siteAgreement, node.history.active[name]?.content == content,
+                    "\(first.name) and \(node.name) serve different revisions of \(name)")
+            }
+            guard let content else { continue }
+            for client in clientNodes {
+                let builds = client.rollouts.activeRevision(of: name).map { BuildSet($0.images) }
+                world.expect(
+                    .siteAgreement, builds == content.builds,
+                    "\(client.name) follows another revision of \(name)")
+            }
+            for build in content.builds.elements where lists.allSatisfy(isDecided) {
+                world.expect(
+                    .siteAgreement,
+                    nodes.allSatisfy { $0.store.tags[build.tag] == first.store.tags[build.tag] },
+                    "the nodes of \(self.name) disagree on the tag \(build.tag)")
+            }
+            guard let rollback = context.site.rollbacks[name], rollback.isBinding else { continue }
+            world.expect(
+                .siteAgreement, content != rollback.rejected, "\(self.name) has lost its rollback of \(name)")
+        }
+    }
+}
