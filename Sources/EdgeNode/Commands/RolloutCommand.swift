@@ -91,7 +91,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
     struct Rollback: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "rollback", abstract: "Return to the previous revision.",
+            commandName: "rollback", abstract: "Return to the last good release.",
             discussion: """
                 At the head office, creates a revision with the earlier content for all sites. \
                 At a site, switches that site's nodes back at once, without the WAN, until other content arrives. \

@@ -138,6 +138,8 @@ package struct SitePlan: RolloutPlan {
             queue = [.switchTags(of: kept)]
             stage = .untargeted
         } else if isRejected {
+            // A new machine may have followed the rollback of its site.
+            queue = [.endFirstInstall]
             stay(RolloutProgress(.rolledBack, "an operator ran `edgenode rollout rollback` at the site"))
         } else if awaitsCanaries {
             guard let missingRelease else { return stay(RolloutProgress(.waiting, "for the canary sites")) }

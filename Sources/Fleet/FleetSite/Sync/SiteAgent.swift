@@ -241,9 +241,17 @@ actor SiteAgent {
             var record = before
             try record.rollBackSite(from: newest, to: revision, at: time, neighbors: neighbors)
             try await records.set(record, for: name)
-            let undo =
-                "to undo the rollback, run: edgenode rollout rollback \(name) --revision \(newest.revision)"
-            return (record.active.revision, record != before, record.rejected == newest.content ? [undo] : [])
+            var notes: [String] = []
+            if record.rejected == newest.content {
+                let command = "edgenode rollout rollback \(name) --revision"
+                notes.append("to undo the rollback, run: \(command) \(newest.revision)")
+                if revision == nil, record.active == before.active,
+                    let target = record.rollbackTarget(in: newest)
+                {
+                    notes.append("to leave the active revision too, run: \(command) \(target.revision)")
+                }
+            }
+            return (record.active.revision, record != before, notes)
         }
         // The tags are switched before this returns.
         try await switchTags(of: name)
