@@ -131,10 +131,14 @@ package final class RunLedger: Sendable {
         }
         for row in clientNodes.value.rows.values {
             if let last = row.report.lastRuns[name] { results.add([last: .succeeded]) }
-            guard let progress = row.report.rollouts[name]?.progress, let status = progress.run,
-                let number = progress.activeRevision
+            guard let entry = row.report.rollouts[name], let status = entry.progress.run,
+                let number = entry.progress.activeRevision
             else { continue }
             results.add(status, of: number)
+            // A client node reports the serial of a retry, for which its failed program is pending again.
+            let active = records.records.value[name]?.active
+            let isRetried = number == active?.revision && entry.serial > active?.id ?? .max
+            if isRetried, status.state == .pending { results.add([number: .running]) }
         }
         return results
     }
