@@ -42,7 +42,7 @@ class Alone(Scenario):
 class Figures(SiteScenario):
     def machine(self, name, more=""):
         node = super().machine(name, more)
-        node.write("cluster.toml", re.sub("interval = .*", "", (node.folder / "cluster.toml").read_text()))
+        node.environment["EDGENODE_FLEET_INTERVAL"] = "30s"
         return node
 
     def test_idle_nodes(self):

@@ -40,11 +40,15 @@ def time_of(node, message):
 
 
 class RestartScenario(SettingsScenario):
+    # With the default interval, a trial has two minutes, which is enough on a busy machine.
+    interval = "30s"
+
     def setUp(self):
         self.head_office()
 
     def machine(self, name, more=""):
         node = super().machine(name, more)
+        node.environment["EDGENODE_FLEET_INTERVAL"] = self.interval
         node.environment["EDGENODE_NODE_LISTEN"] = f"127.0.0.1:{free_port()}"
         return node
 
@@ -108,6 +112,7 @@ class Turns(RestartScenario):
             self.assertEqual(times, sorted(times))
 
     def test_a_dead_neighbor_only_delays_the_restart(self):
+        self.interval = "5s"
         _, dead = self.start_site(2)
         dead.stop()
         self.configure("limits.idle_timeout=70s")
@@ -115,6 +120,7 @@ class Turns(RestartScenario):
         self.assertIn("waiting for shop-2 before restarting", self.shop.log)
 
     def test_settings_that_fail_on_the_first_node_are_not_tried_on_the_second(self):
+        self.interval = "3s"
         nodes = self.start_site(2)
         requests = [self.delay_stop(node) for node in nodes]
         self.configure("limits.idle_timeout=70s")
