@@ -57,6 +57,7 @@ SCENARIOS = {
     "identity-copy": ["test_identity_recovery.DamagedFiles.test_the_released_copies_open"],
     "key-rotation": ["test_key_rotation.Rotation.test_the_released_formats_open"],
     "kubernetes-secret": ["test_pod_cluster.PodCluster.test_a_new_pod_joins_with_a_released_secret"],
+    "last-good-release": ["test_last_good_release.Released"],
     "last-good-configuration": ["test_pod_takeover.Takeover.test_a_released_copy_of_the_configuration_is_used"],
     "layer-delta": ["test_layer_deltas.ReleasedBundle"],
     "link-bytes": ["test_wan_usage.StoredReports.test_a_report_has_the_traffic_and_its_period"],

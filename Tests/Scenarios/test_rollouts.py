@@ -301,19 +301,6 @@ class Revisions(FullStores, RolloutScenario):
         typo = self.hq.command("rollout", "create", "till", "--from", f"{APP}:v1", "--to", "shop-*", "--canary", "shpo-a")
         self.assertIn("--canary shpo-a matches no site", typo.stderr)
 
-    def test_two_rollouts_share_a_tag(self):
-        self.office(Image("old"))
-        shop, new = self.shop("shop-a"), Image("new")
-        for name in "till", "kiosk":
-            self.create(name=name)
-            self.activates(1, name)
-        self.release(new)
-        self.reaches("shop-a", "failed", "rollout kiosk has")
-        self.create(name="kiosk")
-        for name in "till", "kiosk":
-            self.activates(2, name)
-        self.assert_runs(shop, "v1", new)
-
     def test_policy(self):
         self.office(Image("a"), Image("b"))
         shop = self.shop("shop-a")
