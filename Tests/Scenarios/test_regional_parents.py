@@ -9,9 +9,9 @@ from layer_updates import Link
 from networks import isolate
 from ports import free_port
 from requirements import LATEST, needs_latest, needs_root
-from rollouts import progress, site_of
+from rollouts import FAST, progress, site_of
 from runners import start_runner
-from test_site_diagnostics import ask, messages
+from test_site_diagnostics import HOURLY, ask, messages
 from upstreams import Image, Registry
 
 APP = "registry.corp.test/pos"
@@ -101,6 +101,12 @@ class RegionScenario(ClientNodeScenario):
 
 
 class FullSite(RegionScenario):
+    def machine(self, name, more=""):
+        """With an hourly interval, a change arrives in time only if it ends the shop's poll."""
+        node = super().machine(name, more)
+        node.write("cluster.toml", (node.folder / "cluster.toml").read_text().replace(FAST, HOURLY))
+        return node
+
     def test_a_shop_that_reaches_only_its_parent(self):
         hq = self.office()
         region = self.enroll_region()
@@ -174,7 +180,6 @@ class Routes(RegionScenario):
         self.direct.budget = 0
         region.start()
         self.release(0)
-        self.hq.command("rollout", "wait", "till", "--timeout", "90s", check=False)
         wait_until(lambda: progress(self.hq, "shop").get("active_revision") == 1, "the release arrives")
         self.assertNotIn("refuses", shop.command("status", check=False).stdout)
 
@@ -184,11 +189,11 @@ class Routes(RegionScenario):
         text = f'[upstream]\nparent = "{top.url}"\n[access]\nrequire_login = true\n{token_table("shop")}'
         rule = OPEN_TO_CLIENTS.replace("network:127.0.0.0/8", "token:shop")
         middle = self.member("middle", text + rule)
+        del middle.ask
         middle.start()
         shop = self.behind(middle, more=f'parent_token_file = "{middle.write("token", "edgenode_shop")}"\n')
         self.applies("bandwidth.rate=80 Mbit/s")
         self.release(0)
-        hq.command("rollout", "wait", "till", "--timeout", "90s", check=False)
         wait_until(lambda: progress(hq, "shop").get("active_revision") == 1, f"the release arrives at {shop.name}")
         # The parent passes nothing on without its login. The request has the version 2, so no node opens it.
         self.expect(middle.ask("POST", "/api/v1/fleet/relay", body=b"\2"), 401)
