@@ -18,7 +18,10 @@ package struct PublishedRollout: Codable, Sendable {
     /// Makes `rollout` the current revision, and drops those that a rollback no longer needs.
     mutating func append(_ rollout: Rollout, after current: Rollout?) {
         // Of the rollbacks only the current one is kept, since the revisions that they restore have the same content.
-        history.removeAll { $0.restores != nil }
+        // After a restore, that revision may be lost, and the rollback then takes its place.
+        let contents = history.filter { $0.restores == nil }.map(\.content)
+        history.removeAll { $0.restores != nil && contents.contains($0.content) }
+        for index in history.indices { history[index].restores = nil }
         if let current, !current.promoted { withdrawn.insert(current.revision) }
         if let restored = rollout.restores {
             withdrawn.formUnion(history.map(\.revision).filter { $0 > restored })
