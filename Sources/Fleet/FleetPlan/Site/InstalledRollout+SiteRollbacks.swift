@@ -67,7 +67,12 @@ extension InstalledRollout {
         lastRollback = SiteRelease.Order(newest: max(newest.id, order.newest), time: later)
         var log = RollbackLog()
         log.end(known)
-        if rejected == newest.content { log.current = SiteRelease.Order(newest: newest.id, time: later) }
+        if rejected == newest.content {
+            log.current = SiteRelease.Order(newest: newest.id, time: later)
+        } else if rejected != nil {
+            // The ended rollback has rejected earlier content, which this node must accept again when the others do.
+            log.current = rollbacks?.current
+        }
         rollbacks = log
     }
 }
