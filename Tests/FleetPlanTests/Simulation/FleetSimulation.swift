@@ -62,7 +62,7 @@ struct FleetSimulation {
         status = office.status
         for (site, shown) in shownSites {
             site.checkStatus(shown, at: office)
-            for progress in shown.rollouts.values { world.see(progress.state) }
+            for (_, progress) in shown.rollouts.sorted(by: { $0.key < $1.key }) { world.see(progress.state) }
         }
         guard office.isUp else { return }
         for list in office.observeCanaries(in: status) {

@@ -41,7 +41,11 @@ extension SimulatedNode {
         for client in memory.clientNodes.values {
             guard let runner = client.runners[name] else { continue }
             if let last = runner.lastSucceeded { results.add([last: .succeeded]) }
-            if let number = runner.revision { results.add(runner.status, of: number) }
+            guard let number = runner.revision else { continue }
+            results.add(runner.status, of: number)
+            let active = disk.installed[name]?.active
+            let isRetried = number == active?.revision && runner.id ?? 0 > active?.id ?? .max
+            if isRetried, runner.status.state == .pending { results.add([number: .running]) }
         }
         return results
     }

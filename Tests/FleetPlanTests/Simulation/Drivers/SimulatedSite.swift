@@ -77,7 +77,8 @@ final class SimulatedSite {
         guard nodes[index].rollBack(name, to: revision, neighbors: neighbors) else { return }
         world.note(isUndo ? .siteRollbackUndone : .siteRollback, "\(nodes[index].name): \(name)")
         if !isUndo { nodes[index].checkRollbackTarget(of: name, leaving: active) }
-        let hasAllNodes = running.count == nodes.count
+        // The nodes exchange nothing about a rollout that does not target them.
+        let hasAllNodes = nodes.allSatisfy { $0.isOn && $0.history.targeted.contains(name) }
         // The head office may have rolled back to the same content, which the node then does not reject.
         if isUndo || nodes[index].history.active[name]?.content == newest.content {
             context.site.noteUndo(returningTo: newest, hasAllNodes: hasAllNodes)

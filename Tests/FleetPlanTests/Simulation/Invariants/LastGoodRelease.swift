@@ -7,6 +7,7 @@ extension SimulatedNode {
     /// if no revision is certainly good.
     private func lastGoodReleases(of name: String) -> [NodeHistory.Activation] {
         let lineage = context.releases[disk.lists[name]]
+        guard !history.hasRepeatedNumbers(of: name) else { return [] }
         var found: [NodeHistory.Activation] = []
         for activation in (history.activations[name] ?? []).reversed() {
             // A list of a restored head office says nothing about the revisions that it has lost.
@@ -62,6 +63,7 @@ extension SimulatedNode {
     /// Call it after `rollout rollback` without a number, which must not choose a revision that is known to be bad.
     func checkRollbackTarget(of name: String, leaving left: NodeHistory.Activation) {
         guard let active = history.active[name], active.content != left.content else { return }
+        guard !history.hasRepeatedNumbers(of: name) else { return }
         let revision = context.releases[disk.lists[name]][active.revision.id]
         world.expect(
             .lastGoodRelease, revision?.isGood != false && !active.hasFailed,
@@ -82,7 +84,9 @@ extension SimulatedHeadOffice {
     /// - Parameter list: what `rollout rollback` is about to sign; nil if it changes nothing.
     func checkRollback(of name: String, to list: Rollout?) {
         guard hasAllRecords else { return }
-        let wanted = history[disk.lists[name]].rollbackTarget
+        let lineage = history[disk.lists[name]]
+        let good = lineage.revisions.last { $0.isGood && $0.content == list?.content }
+        let wanted = lineage.rollbackTarget ?? good?.content
         world.expect(
             .lastGoodRelease, list?.content == wanted,
             "the head office rolls \(name) back to \(list?.summary ?? "nothing"), not to \(wanted?.builds ?? BuildSet())"

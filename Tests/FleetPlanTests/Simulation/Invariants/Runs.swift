@@ -30,7 +30,9 @@ extension SimulatedSite {
         let machines = nodes.map { ($0.name, $0.runners) } + clientNodes.map { ($0.name, $0.runners) }
         for list in lists where list.targets(profile.site) && hasRevisionToInstall(list) {
             guard let builds = nodes[0].history.active[list.name]?.builds else { continue }
-            for (machine, runners) in machines {
+            // Its client nodes may keep a rollback that the site has lost.
+            let mayDiffer = context.site.rollbacks[list.name]?.isBinding == false
+            for (machine, runners) in machines.prefix(mayDiffer ? nodes.count : machines.count) {
                 guard let runs = runners[list.name]?.history else { continue }
                 let program = "the program of \(list.name) on \(machine)"
                 let hasResult = runs.hasSucceeded(with: builds) || runs.hasFailed(with: builds)

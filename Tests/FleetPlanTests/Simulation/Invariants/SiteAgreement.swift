@@ -47,6 +47,9 @@ extension SimulatedSite {
             }
             guard let content else { continue }
             for client in clientNodes {
+                // A client node keeps a rollback that the site's nodes have lost, until the next revision.
+                let followsOperator = client.rollouts.decisions[name]?.order.time ?? 0 != 0
+                if followsOperator, context.site.rollbacks[name]?.isBinding == false { continue }
                 let builds = client.rollouts.activeRevision(of: name).map { BuildSet($0.images) }
                 world.expect(
                     .siteAgreement, builds == content.builds,

@@ -21,10 +21,15 @@ struct Lineage {
 
     subscript(id: UInt64) -> Revision? { revisions.last { $0.id == id } }
 
-    /// The content to which `rollout rollback` at the head office must return. Nil if it has nothing to do.
+    /// The content to which `rollout rollback` at the head office must return. Nil if there is none that it must still
+    /// have: it may forget a release once two others have followed it.
     var rollbackTarget: Rollout.Content? {
         guard let newest = revisions.last, !newest.isRollback else { return nil }
-        return revisions.last { $0.isGood && $0.content != newest.content }?.content
+        guard let target = revisions.last(where: { $0.isGood && $0.content != newest.content }) else {
+            return nil
+        }
+        let later = revisions.filter { $0.id > target.id && $0.isReleased && $0.content != target.content }
+        return later.allSatisfy { $0.content == later.first?.content } ? target.content : nil
     }
 
     mutating func create(_ list: Rollout, at time: Int64) { append(list, isRollback: false, at: time) }

@@ -39,6 +39,13 @@ struct NodeHistory {
     /// The builds that each rollout has ever had active.
     var everActive: [String: BuildSet] = [:]
 
+    /// Whether a restored head office has given one number to two revisions that were both active here. A node records
+    /// the results of programs by that number.
+    func hasRepeatedNumbers(of name: String) -> Bool {
+        let revisions = (activations[name] ?? []).map(\.revision)
+        return Set(revisions.map(\.revision)).count < Set(revisions.map(\.id)).count
+    }
+
     mutating func activate(_ revision: Rollout, _ cause: Cause) {
         let name = revision.name
         var earlier = activations[name] ?? []
@@ -48,7 +55,9 @@ struct NodeHistory {
             }
         }
         var activation = Activation(revision: revision, builds: revision.content.builds, cause: cause)
-        activation.hasFailed = earlier.contains { $0.revision.id == revision.id && $0.hasFailed }
+        activation.hasFailed = earlier.contains {
+            $0.revision.id == revision.id && $0.hasFailed && !$0.isGivenUp
+        }
         activations[name] = earlier + [activation]
         active[name] = activation
         if cause != .headOffice { switched.remove(name) }
