@@ -175,10 +175,10 @@ class Rollouts(RolloutScenario):
         self.reaches("shop-a", "complete")
         self.source.hook = lambda request: None
         self.restart(self.hq)
-        self.source.requests.clear()
         self.restart(shop)
         statement = statement_of(image)
-        wait_until(lambda: statement in str(self.source.requests), "the site fetches the attestation")
+        wait_until(lambda: statement in shop.command("inventory").stdout, "the site fetches the attestation")
+        self.assert_pulled_offline(shop, image)
 
     def test_a_large_attestation_is_rolled_out(self) -> None:
         image = attested("app", padding=33 << 20)
