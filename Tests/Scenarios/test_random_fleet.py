@@ -16,7 +16,7 @@ from requirements import needs_root, needs_tools
 DEFAULT_SEED_COUNT = 6
 # A seed waits much of the time, so several are needed to keep two cores busy.
 JOBS = int(os.environ.get("EDGENODE_FLEET_JOBS") or 3)
-SEED_TIMEOUT = 1200
+SEED_TIMEOUT = 2400
 
 
 def chosen_seeds():

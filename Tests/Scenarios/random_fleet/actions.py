@@ -68,8 +68,8 @@ class Actions:
         time.sleep(step.pause)
         return remark
 
-    def checkpoint(self, uses_skopeo=False):
-        return Checkpoint(self, uses_skopeo).run()
+    def checkpoint(self, is_brief=False, uses_skopeo=False):
+        return Checkpoint(self, uses_skopeo).run(is_brief)
 
     # Faults
 
@@ -183,7 +183,8 @@ class Actions:
         assert reply.status == 200, f"the release was refused: {reply.body.decode()}"
         change = json.loads(reply.body)
         resolved = {tag: self.images[image["digest"]] for image in change["details"]["images"] for tag in tags if is_named(image, tag)}
-        assert resolved == images or self.fleet.registry.down, f"the revision has other images than the registry: {change}"
+        is_outdated = any("may be outdated" in note for note in change["notes"])
+        assert resolved == images or is_outdated, f"the revision has other images than the registry: {change}"
         revision.images = resolved
         if not change["changed"]:
             last.promotes_itself |= revision.promotes_itself

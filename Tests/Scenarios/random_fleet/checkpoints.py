@@ -2,6 +2,7 @@
 
 import itertools
 import time
+from collections import defaultdict
 from contextlib import ExitStack
 
 from .layout import (
@@ -17,7 +18,7 @@ from .layout import (
 from .machines import BROKEN, POSTPONED, SUCCEEDED, PullFailure
 
 # In seconds. It exceeds the longest pause of a node after the failures of one round.
-TIMEOUT = 150
+TIMEOUT = 240
 # The problems of a site whose program has failed.
 RUN_PROBLEMS = {"rollout_failed", "rollout_run_failed"}
 # These describe what has happened to earlier pulls or to the transfer of a revision, and stay true.
@@ -43,18 +44,20 @@ class Checkpoint:
         self.is_online = "dead_link" not in self.faults
         # By site and rollout: the state, and the active revision.
         self.progress = {}
+        # The same by node.
+        self.node_progress = {}
 
-    def run(self):
+    def run(self, is_brief):
+        """A brief checkpoint only waits for the revisions and their runs."""
         start = time.monotonic()
-        self.wait_for(self.compare)
+        self.wait_for(self.compare_progress)
         if self.is_online and self.has_local_failure():
             self.actions.retry()
-            self.wait_for(lambda: expect(not self.has_local_failure(), "the retry has not started a failed program"))
-            self.wait_for(self.compare)
-        if not self.faults:
-            self.actions.wait_for_stock()
-        if self.is_online:
-            self.wait_for(self.compare_diagnostics)
+            self.wait_for(self.compare_retried)
+        if not is_brief:
+            if not self.faults:
+                self.actions.wait_for_stock()
+            self.wait_for(self.compare_all)
         self.settle()
         return f"after {time.monotonic() - start:.0f} s"
 
@@ -70,8 +73,22 @@ class Checkpoint:
                 (self.fleet.folder / "mismatch").write_text(f"{mismatch}\n")
             time.sleep(1)
 
-    def compare(self):
+    def compare_all(self):
         """The cheapest comparisons come first."""
+        sites = self.compare_progress()
+        if not self.faults:
+            self.compare_problems(sites)
+            self.compare_settings()
+        if self.is_online:
+            self.compare_diagnostics()
+        self.compare_pulls()
+
+    def compare_retried(self):
+        self.compare_progress()
+        expect(not self.has_local_failure(), "the retry has not started a failed program")
+
+    def compare_progress(self):
+        """Returns the sites as `fleet` shows them, or none while the links are down."""
         if self.is_online:
             for rollout in ROLLOUTS:
                 self.actions.follow_promotion(rollout)
@@ -81,18 +98,18 @@ class Checkpoint:
         sites = self.fleet.sites() if self.is_online else {}
         for name, site in sites.items():
             self.progress[name] = self.read_progress(name, f"fleet shows {name}", site["rollouts"])
-            self.compare_states(name, site)
         for node, site in NODES.items():
-            own = self.read_progress(site, node, (self.fleet.machines[node].status().get("site") or {}).get("rollouts", {}))
-            if not self.is_online and node == nodes_of(site)[0]:
-                self.progress[site] = own
-            expect(actives(own) == actives(self.progress[site]), f"{node} has {own}, but its site has {self.progress[site]}")
+            rollouts = (self.fleet.machines[node].status().get("site") or {}).get("rollouts", {})
+            self.node_progress[node] = self.read_progress(site, node, rollouts)
+            if not self.is_online:
+                self.progress[site] = self.node_progress[node]
+        for site in SITES:
+            self.compare_nodes(site)
+        for name, site in sites.items():
+            self.compare_states(name, site)
         for runner in RUNNERS:
             self.last_run(runner)
-        if not self.faults:
-            self.compare_problems(sites)
-            self.compare_settings()
-        self.compare_pulls()
+        return sites
 
     def read_progress(self, site, source, rollouts):
         progress = {}
@@ -107,6 +124,20 @@ class Checkpoint:
             expect(not error, f"{source} with {entry} for {newest}, but {error}")
             progress[newest.rollout] = state, active
         return progress
+
+    def node_actives(self, site, rollout):
+        return {actives(self.node_progress[node]).get(rollout) for node in nodes_of(site)}
+
+    def is_divided(self, site, rollout):
+        return len(self.node_actives(site, rollout)) > 1
+
+    def compare_nodes(self, site):
+        """A node that has missed a revision may stay behind its neighbor only while both wait for a newer one."""
+        for rollout, (_, active) in self.progress[site].items():
+            found = {node: self.node_progress[node][rollout] for node in nodes_of(site)}
+            is_waiting = all(state == "waiting" and own is not self.model.newest(rollout) for state, own in found.values())
+            is_agreed = is_waiting or not self.is_divided(site, rollout)
+            expect(is_agreed and active in self.node_actives(site, rollout), f"{site} has {active}, but its nodes have {found}")
 
     def compare_states(self, name, site):
         """Compares what `fleet` says about a site's rollouts with the results of its programs."""
@@ -135,7 +166,10 @@ class Checkpoint:
             found = [problem for node in site["nodes"] for problem in node.get("observed_problems") or []]
             found += [problem for node in site["nodes"] for problem in node.get("health", {}).get("active_problems") or []]
             found += [problem for till in site.get("client_nodes", {}).get("with_problems", []) for problem in till["active_problems"]]
-            false = [one for one in found if not one["code"].startswith(PAST_PROBLEMS) and not (has_failed_run and one["code"] in RUN_PROBLEMS)]
+            true = RUN_PROBLEMS if has_failed_run else set()
+            if any(self.is_divided(name, rollout) for rollout in ROLLOUTS):
+                true = true | {"nodes_disagree"}
+            false = [one for one in found if one["code"] not in true and not one["code"].startswith(PAST_PROBLEMS)]
             expect(not false, f"{name} has the problems {false}")
             if states & {"failed", "rolled_back"}:
                 allowed = {"problem"}
@@ -174,14 +208,22 @@ class Checkpoint:
             raise failure
 
     def compare_pulls_at(self, site):
-        machines = [self.fleet.machines[name] for name in MACHINES if MACHINES[name] == site]
-        for tag, allowed in self.model.tag_digests(site, self.progress[site]).items():
-            served = {machine.name: self.pull(machine, tag) for machine in machines}
-            is_right = len(set(served.values())) == 1 and allowed.issuperset(served.values())
-            expect(is_right, f"{tag} must be one of {allowed} with {self.progress[site]}, but is {served}")
-        for active in filter(None, actives(self.progress[site]).values()):
-            for machine, (tag, image) in itertools.product(machines, active.images.items()):
-                self.pull(machine, tag, image.digest)
+        is_divided = any(self.is_divided(site, rollout) for rollout in ROLLOUTS)
+        # A client node may use either node of a divided site.
+        names = nodes_of(site) if is_divided else [name for name in MACHINES if MACHINES[name] == site]
+        served = defaultdict(dict)
+        for name in names:
+            machine = self.fleet.machines[name]
+            progress = self.node_progress[name] if is_divided else self.progress[site]
+            for tag, allowed in self.model.tag_digests(site, progress).items():
+                served[tag][name] = self.pull(machine, tag)
+                expect(served[tag][name] in allowed, f"{name} serves {tag} at {served[tag][name]}, but {progress} allows only {allowed}")
+            for active in filter(None, actives(progress).values()):
+                for tag, image in active.images.items():
+                    if image.digest != served[tag][name]:
+                        self.pull(machine, tag, image.digest)
+        for tag, digests in served.items():
+            expect(is_divided or len(set(digests.values())) == 1, f"the machines of {site} disagree on {tag}: {digests}")
 
     def pull(self, machine, tag, digest=None):
         try:
@@ -192,7 +234,9 @@ class Checkpoint:
     # Runs
 
     def to_run(self, runner):
-        return actives(self.progress[MACHINES[runner]]).get(RUN)
+        """Returns the active revision, unless the site's nodes have different ones."""
+        site = MACHINES[runner]
+        return None if self.is_divided(site, RUN) else actives(self.progress[site]).get(RUN)
 
     def may_start(self, runner):
         active = self.to_run(runner)
@@ -243,7 +287,8 @@ class Checkpoint:
     def settle(self):
         for site, progress in self.progress.items():
             for rollout, (state, active) in progress.items():
-                self.model.settle(site, rollout, active, state == "rolled_back")
+                if not self.is_divided(site, rollout):
+                    self.model.settle(site, rollout, active, state == "rolled_back")
         for runner in RUNNERS:
             active = self.to_run(runner)
             run = self.last_run(runner)

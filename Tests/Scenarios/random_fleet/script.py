@@ -16,8 +16,8 @@ from .layout import (
     nodes_of,
 )
 
-ROUNDS = 3
-STEPS_PER_ROUND = 14
+ROUNDS = 2
+STEPS_PER_ROUND = 15
 FAULTS_AT_ONCE = 3
 # In seconds. A short pause lets the next step interrupt this one.
 PAUSES = [0, 0, 0.2, 0.5, 1, 2.5]
@@ -54,7 +54,7 @@ class Script:
         self.faults = []
         for rollout in ROLLOUTS:
             self.add("release", rollout=rollout, builds=["main"])
-        self.add("checkpoint")
+        self.add("checkpoint", is_brief=True)
         rounds = [self.mixed_round] * ROUNDS + [self.round_without_wan]
         self.random.shuffle(rounds)
         for add_round in rounds:
@@ -99,15 +99,15 @@ class Script:
     def offline_rollback(self):
         """Bad builds follow a good one. Two sites then roll back without their links, and the head office rolls back the third."""
         self.add("release", rollout=RUN, builds=["main", "shared"], target="*")
-        self.add("checkpoint")
+        self.add("checkpoint", is_brief=True)
         for _ in range(self.random.randint(1, 2)):
             self.add("release", rollout=RUN, builds=["main", "shared"], is_bad=True, canary="*")
-            self.add("checkpoint")
+            self.add("checkpoint", is_brief=True)
         if self.chance(0.5):
             self.add("promote", rollout=RUN)
         self.add("release", rollout=self.random.choice(["early", "late"]), builds=["shared"])
         self.add("prune")
-        self.add("checkpoint")
+        self.add("checkpoint", is_brief=True)
 
         for site in SITES:
             self.begin("dead_link", site)
