@@ -25,7 +25,10 @@ public struct ServedCertificate: Sendable, Equatable {
     public init(of host: String, port: Int, serverName: String? = nil, timeout: Duration = .seconds(5))
         async throws
     {
-        let context = try NIOSSLContext(configuration: .makeClientConfiguration())
+        var configuration = TLSConfiguration.makeClientConfiguration()
+        // Parsing the system's CAs takes longer than the connection, and they are not used.
+        configuration.trustRoots = .certificates([])
+        let context = try NIOSSLContext(configuration: configuration)
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let shown = loop.makePromise(of: (NIOSSLCertificate, [NIOSSLCertificate]).self)
         let wait = TimeAmount(timeout)
