@@ -11,7 +11,7 @@ from requirements import LATEST, needs_latest
 from rollouts import FAST, RolloutScenario, site_of
 from runners import start_runner
 from test_client_node_link import IMAGES, LinkScenario, rollouts
-from upstreams import Image
+from upstreams import Image, ModuleProxy
 from wan import WanScenario
 
 RELEASED = ROOT / "Tests/Data/releases/site-rollback"
@@ -33,15 +33,16 @@ def set_clock(node, seconds):
 
 
 class HandScenario(RolloutScenario):
-    def shops(self, *sites, programs=None):
+    def shops(self, *sites, programs=None, modules=None):
         """Starts a cluster with one node of each of these sites. Each has a link of its own to the head office."""
-        self.office(*IMAGES)
+        self.office(*IMAGES, more=f'[go]\nupstreams = "{modules.url}"\n' if modules else "")
+        go = "[go]\n" if modules else ""
         nodes = self.cluster(len(sites), "")
         for number, (node, site) in enumerate(zip(nodes, sites, strict=True)):
             node.stop()
             node.program = programs[number] if programs else node.program
             node.link = self.serve(Link(self.hq))
-            node.text = f'{node.base}{below(node.link.url)}{FAST}site = "{site}"\n'
+            node.text = f'{node.base}{below(node.link.url)}{go}{FAST}site = "{site}"\n'
             node.configure(node.text + self.trust())
             node.start()
         self.wait_for_peers(nodes)
@@ -186,6 +187,20 @@ class Faults(HandScenario):
         self.wait()
         self.serve_build(2, first, second)
         wait_until(lambda: "nodes_disagree" not in problems(second), "the problem ends")
+
+    def test_the_only_replica_is_a_node_with_a_link_and_supplies_modules_too(self):
+        proxy = self.serve(ModuleProxy())
+        nodes = self.shops("shop-a", "shop-a", modules=proxy)
+        for build, node in enumerate(nodes, 1):
+            self.cut(node)
+            wait_until(lambda node=node: "reports_through_neighbor" in problems(node), "the node is cut off")
+            self.release(build, "--replicas", "1", "--from", f"lib.test/m{build}@v1.0.0")
+            self.is_active(node, build)
+            self.wait()
+            self.serve_build(build, node)
+            self.expect(node.ask("GET", f"/lib.test/m{build}/@v/v1.0.0.zip"), 200)
+            self.restore(node)
+            wait_until(lambda node=node: "reports_through_neighbor" not in problems(node), "the link is back")
 
     @needs_latest
     def test_a_neighbor_of_the_last_release_is_left_as_it_is(self):
