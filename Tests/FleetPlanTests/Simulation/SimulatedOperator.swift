@@ -108,8 +108,11 @@ struct SimulatedOperator {
     }
 
     private func retry(_ name: String) {
-        guard office.isUp, office.plan(for: name).current != nil else { return }
+        guard office.isUp, let list = office.plan(for: name).current else { return }
         office.retry(name)
+        // A newer list that a site returns to a restored head office replaces the retry.
+        let serials = fleet.sites.flatMap(\.nodes).compactMap { $0.disk.lists[name]?.serial }
+        guard serials.allSatisfy({ $0 <= list.serial }) else { return }
         fleet.updateRunHistories { rollout, runs in
             if rollout == name, runs.last?.result == .failed { runs.isRetryOwed = true }
         }

@@ -12,6 +12,10 @@ extension SimulatedNode {
         for activation in (history.activations[name] ?? []).reversed() {
             // A list of a restored head office says nothing about the revisions that it has lost.
             let revision = lineage[activation.revision.id]
+            // It may even have withdrawn another revision with the same number.
+            let isNumberWithdrawn =
+                disk.lists[name]?.withdrawn?.contains(activation.revision.revision) == true
+            if revision == nil, isNumberWithdrawn { return [] }
             if revision?.isGood == false || activation.isGivenUp || activation.isLeft || activation.hasFailed
             {
                 continue
