@@ -8,7 +8,7 @@ from client_nodes import data_directory, problems
 from harness import ROOT, wait_until
 from layer_updates import APP, Link, below
 from requirements import LATEST, needs_latest
-from rollouts import FAST, RolloutScenario, site_of
+from rollouts import FAST, RolloutScenario, hours, site_of
 from runners import start_runner
 from test_client_node_link import IMAGES, LinkScenario, rollouts
 from upstreams import Image, ModuleProxy
@@ -111,6 +111,25 @@ class Enrolled(LinkScenario):
         self.serve_build(2, first, second)
         self.assertEqual(followers(roll_back(second, "--revision", "3")), (["shop-1"], []))
         self.serve_build(3, first, second)
+
+    def test_nodes_that_have_missed_a_revision_join_their_neighbor_outside_the_window(self):
+        self.head_office()
+        self.enrolled_site(count=2)
+        first, second = self.members
+        self.release(1)
+        self.is_active(second, 1)
+        second.stop()
+        self.release(2)
+        self.is_active(first, 2)
+        self.release(3, "--window", hours(5, 8))
+        second.start()
+        self.serve_build(2, first, second)
+        third = self.join(self.site("token", "shop")["token"], "shop-3")
+        third.name = "shop-3"
+        self.serve_build(2, third)
+        for node in first, second, third:
+            wait_until(lambda node=node: "for the window" in rollouts(node).get("till", {}).get("detail", ""), "revision 3 waits")
+        self.serve_build(2, first, second, third)
 
     def test_a_rollback_outlasts_restarts_wrong_clocks_and_lists_with_the_same_content(self):
         hq = self.head_office()

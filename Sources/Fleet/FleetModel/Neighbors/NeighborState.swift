@@ -11,6 +11,8 @@ package struct NeighborState: Codable, Sendable, Equatable {
         package var order: SiteRelease.Order
         /// Whether the tags point to the active revision.
         package var isServed = false
+        /// True if the node has installed the content as a new machine, regardless of the window.
+        package var isFirstInstall: Bool?
         /// The rollback that has chosen the active revision. Its `newest` is the revision that it rejects.
         package var rollback: SiteRelease.Order?
         /// The rollbacks that were undone, or replaced by another one or by a revision with other content.

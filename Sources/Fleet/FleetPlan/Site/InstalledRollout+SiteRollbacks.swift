@@ -31,6 +31,7 @@ extension InstalledRollout {
         if siteRollback == nil, let current = log.current { log.end([current]) }
         var standing = NeighborState.Standing(active: active, order: order)
         standing.isServed = isServed
+        standing.isFirstInstall = isFirstInstall
         standing.rollback = siteRollback
         standing.ended = log.ended
         return standing

@@ -236,7 +236,7 @@ package struct InstalledRollout: Codable, Sendable, Equatable {
 
 extension Rollout {
     /// Whether this list shows that a revision has passed its canaries, and was not withdrawn or rolled back since.
-    fileprivate func hasReleased(_ other: Rollout) -> Bool {
+    func hasReleased(_ other: Rollout) -> Bool {
         guard other.id < id else { return other.promoted || other.id == id && promoted }
         guard !withdraws(other) else { return false }
         // The site may have missed the promotion. Every other candidate is among the withdrawn revisions.

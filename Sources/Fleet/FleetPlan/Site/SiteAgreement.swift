@@ -75,6 +75,16 @@ package struct SiteAgreement: Sendable {
         return finish(undoing(installed, ifAmong: ended), ending: ended)
     }
 
+    /// The `id` of the newest revision that another node serves and this one has missed, for `SiteView.leadingRevision`.
+    ///
+    /// A new machine that has ignored the window must not switch the whole site, so only other new machines follow it.
+    package var leadingRevision: UInt64? {
+        let leaders = others.filter {
+            $0.isServed && $0.rollback == nil && ($0.isFirstInstall != true || installed == nil)
+        }
+        return leaders.map(\.active).filter { $0 > installed?.active.id ?? 0 }.max()
+    }
+
     private func revision(_ id: UInt64) -> Rollout? { revisions.first { $0.id == id } }
 
     private func hasActivatedOtherContent(after rejected: Rollout) -> Bool {

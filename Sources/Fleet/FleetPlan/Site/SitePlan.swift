@@ -11,6 +11,8 @@ package struct SitePlan: RolloutPlan {
         case newest
         /// This node is behind the last released revision, and cannot get the candidate yet.
         case released(thenNewest: Bool)
+        /// Another node of the site serves the revision, and this node cannot activate a later one yet.
+        case missed
     }
 
     /// What is decided when the queued steps are done.
@@ -81,8 +83,12 @@ package struct SitePlan: RolloutPlan {
 
     package func report(of progress: RolloutProgress) -> RolloutProgress? {
         guard purpose != .newest else { return progress }
-        // The state stays `waiting`, because it refers to the candidate.
+        // The state stays `waiting`, because it refers to the newest revision.
         let state = progress.label + (progress.detail.map { " \($0)" } ?? "")
+        if purpose == .missed {
+            return RolloutProgress(
+                .waiting, "for revision \(revision.revision), which the site's other nodes serve: \(state)")
+        }
         return RolloutProgress(
             .waiting, "for the canary sites; released revision \(revision.revision): \(state)")
     }
@@ -119,6 +125,27 @@ package struct SitePlan: RolloutPlan {
         return released
     }
 
+    /// The revision that another node of the site serves, unless it is no longer good or a rollback here has come after it.
+    private var missedRevision: Rollout? {
+        guard var leading = view.leadingRevision, leading.targets(view.site),
+            leading.id == rollout.id || leading.id < rollout.id && rollout.hasReleased(leading)
+        else { return nil }
+        if let record = view.records[rollout.name] {
+            guard leading.id > record.active.id else { return nil }
+            let isRolledBack = record.rejected != nil && leading.id <= record.order.newest
+            guard !isRolledBack, leading.content != record.rejected else { return nil }
+        }
+        leading.withdrawn = rollout.withdrawn
+        return leading
+    }
+
+    /// The missed revision, if the one that this node would install otherwise is later, and has to wait.
+    private var revisionToCatchUpWith: Rollout? {
+        guard let missed = missedRevision, missed.id != rollout.id else { return nil }
+        guard let next = awaitsCanaries ? missingRelease : rollout else { return missed }
+        return missed.id < next.id && !view.isOpen(next.delivery.hours) ? missed : nil
+    }
+
     private mutating func start() {
         if rollout.removed {
             queue = [.endFirstInstall]
@@ -141,6 +168,8 @@ package struct SitePlan: RolloutPlan {
             // A new machine may have followed the rollback of its site.
             queue = [.endFirstInstall]
             stay(RolloutProgress(.rolledBack, "an operator ran `edgenode rollout rollback` at the site"))
+        } else if let revisionToCatchUpWith {
+            install(revisionToCatchUpWith, for: .missed)
         } else if awaitsCanaries {
             guard let missingRelease else { return stay(RolloutProgress(.waiting, "for the canary sites")) }
             install(missingRelease, for: .released(thenNewest: false))
@@ -172,10 +201,11 @@ package struct SitePlan: RolloutPlan {
 
     // MARK: windows
 
-    /// Returns the revision if its window applies. A new machine has nothing to serve, so it installs a released revision at
-    /// any time.
+    /// Returns the revision if its window applies. A node joins the site's other nodes at any time. Without them, a new
+    /// machine has nothing to serve, so it installs a released revision at any time.
     private func schedule(of revision: Rollout) -> Rollout? {
-        isNewMachine && revision.promoted ? nil : revision
+        if let missed = missedRevision { return missed.id == revision.id ? nil : revision }
+        return isNewMachine && revision.promoted ? nil : revision
     }
 
     /// Whether the window allows a revision to be activated now.
@@ -271,6 +301,11 @@ package struct SitePlan: RolloutPlan {
     /// Ends the work on the current revision.
     private mutating func end(with progress: RolloutProgress) {
         if purpose == .released(thenNewest: true) { return install(rollout, for: .newest) }
+        if purpose == .missed, progress.state == .complete {
+            purpose = .newest
+            stage = .choice
+            return
+        }
         queue.append(.finish(report(of: progress) ?? progress))
     }
 

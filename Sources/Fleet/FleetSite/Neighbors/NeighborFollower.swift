@@ -6,7 +6,7 @@ import Logging
 import Problems
 import Support
 
-/// Takes the profile, the signed lists and the rollbacks that the site's other nodes have and this one lacks.
+/// Takes the profile, the signed lists, the rollbacks and the active revisions that the site's other nodes have and this one lacks.
 actor NeighborFollower {
     typealias Adoption = @Sendable (NeighborState.Profile) async throws -> Void
 
@@ -139,8 +139,14 @@ actor NeighborFollower {
         }
         var isDone = true
         for (name, list) in library.lists.value where list.signer != environment.value.node.key.id {
-            guard !exchange.snapshot.value.entries(of: name).isEmpty else { continue }
-            let isMerged = await attempt("the rollback of \(name)") { try await merge(name) }
+            guard !exchange.snapshot.value.entries(of: name).isEmpty else {
+                agent.leadingRevisions.update { $0[name] = nil }
+                continue
+            }
+            let isMerged = await attempt("the active revision of \(name)") {
+                try await merge(name)
+                try await catchUp(on: list.rollout)
+            }
             isDone = isDone && isMerged
         }
         exchange.refresh()
@@ -156,6 +162,21 @@ actor NeighborFollower {
             }
             fetched.append(try await fetchRevision(missing, of: name))
         }
+    }
+
+    /// Lets the rollout's worker install the revision that this node has missed, whatever the window says.
+    private func catchUp(on list: Rollout) async throws {
+        let name = list.name
+        let id = SiteAgreement(
+            list, installed: agent.record(of: name), site: environment.value.site,
+            neighbors: exchange.snapshot.value.entries(of: name)
+        ).leadingRevision
+        guard id != agent.leadingRevisions.value[name]?.id else { return }
+        agent.leadingRevisions.update { $0[name] = nil }
+        guard let id else { return }
+        let revision = try await fetchRevision(id, of: name)
+        agent.leadingRevisions.update { $0[name] = revision }
+        agent.wake()
     }
 
     /// A neighbor can only name revisions that the head office has signed for this site.

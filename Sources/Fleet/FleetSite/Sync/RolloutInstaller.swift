@@ -59,6 +59,7 @@ struct RolloutInstaller {
         view.neighbors.removeAll(where: agent.cutOffNeighbors.value.contains)
         view.records = records.records.value
         view.runs = agent.runs.results(of: name)
+        view.leadingRevision = agent.leadingRevisions.value[name]
         return view
     }
 

@@ -35,6 +35,8 @@ actor SiteAgent {
     nonisolated let settled = Watched<[String: Int]>([:])
     /// The neighbors that cannot reach the head office, while this node can.
     nonisolated let cutOffNeighbors = Watched<Set<NodeID>>([])
+    /// By rollout: the revision that another node of the site serves, and that this one has missed.
+    nonisolated let leadingRevisions = Watched<[String: Rollout]>([:])
     let library: RolloutLibrary
     let records: SiteRecords
     let runs: SiteRuns

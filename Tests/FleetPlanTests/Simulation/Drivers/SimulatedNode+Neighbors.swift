@@ -38,8 +38,24 @@ extension SimulatedNode {
         }
         guard world.bug != .keepsRollbackOnItsNode else { return }
         for (name, list) in disk.lists.sorted(by: { $0.key < $1.key }) {
-            agree(on: list, with: states.compactMap { $0.rollouts[name] }, neighbors)
+            let entries = states.compactMap { $0.rollouts[name] }
+            agree(on: list, with: entries, neighbors)
+            catchUp(on: list, with: entries, neighbors)
         }
+    }
+
+    private mutating func catchUp(
+        on list: Rollout, with entries: [NeighborState.Entry], _ neighbors: [SimulatedNode]
+    ) {
+        let name = list.name
+        let active = neighbors.compactMap { $0.history.active[name]?.revision.id }
+        memory.seenAtNeighbors[name, default: []].formUnion(active)
+        let id = SiteAgreement(list, installed: disk.installed[name], site: site, neighbors: entries)
+            .leadingRevision
+        guard id != memory.leading[name]?.id else { return }
+        let known = ([self] + neighbors).flatMap { $0.signedRevisions(of: name) }
+        memory.leading[name] = known.first { $0.id == id }
+        if memory.leading[name] != nil { wakeWorkers() }
     }
 
     /// The revisions of which this node has a signed list.

@@ -86,7 +86,10 @@ extension SimulatedNode {
             return false
         }
         var view = view
-        if job == .install { view.runs = runs(of: name) }
+        if job == .install {
+            view.runs = runs(of: name)
+            view.leadingRevision = memory.leading[name]
+        }
         if let bug = world.bug { view = bug.distort(view) }
         let step = plan.next(after: worker.outcome, view)
         if case .finish(let result) = step {

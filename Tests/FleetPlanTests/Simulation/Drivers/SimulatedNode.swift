@@ -28,6 +28,10 @@ struct SimulatedNode {
         /// The content that each rollout holds for a download.
         var pending: [String: Rollout.Content] = [:]
         var clientNodes: [NodeID: ClientNodeState] = [:]
+        /// By rollout: the revision that a neighbor serves, and that this node has missed.
+        var leading: [String: Rollout] = [:]
+        /// The revisions that have really been active on the neighbors that the node has met.
+        var seenAtNeighbors: [String: Set<UInt64>] = [:]
         var runsOfNeighbors: [NodeID: [String: RunResults]] = [:]
     }
 

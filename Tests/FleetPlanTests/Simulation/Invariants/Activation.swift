@@ -16,8 +16,9 @@ extension SimulatedNode {
             "\(name) serves \(revision.summary), but is no canary")
         // A new machine has nothing to serve, so it does not wait.
         let isNewMachine = active == nil && isReleased && disk.initial?.contains(revision.name) == true
+        let joinsItsSite = memory.seenAtNeighbors[revision.name]?.contains(revision.id) == true
         world.expect(
-            .windows, isNewMachine || mayBeOpen(windowOf: revision),
+            .windows, isNewMachine || joinsItsSite || mayBeOpen(windowOf: revision),
             "\(name) switches to \(revision.summary) outside the window")
     }
 
