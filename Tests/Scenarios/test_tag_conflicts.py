@@ -2,6 +2,8 @@
 
 import json
 
+from harness import wait_until
+from rollouts import progress
 from sites import SiteScenario
 from upstreams import Image
 
@@ -36,3 +38,16 @@ class Notes(SiteScenario):
         self.assert_winner("till", *create("kiosk", "shop-1"), "--window", "22:00-06:00")
         self.assertEqual(self.conflicts("site", "set", "shop-1", "--label", "ring=early"), [])
         self.assert_winner("till", "site", "set", "shop-1", "--label", "ring=late")
+
+    def test_a_rollback_at_the_site_is_named_as_the_winner(self):
+        hq = self.head_office()
+        shop = self.enrolled_shop("shop-1")
+        proxy = f"{hq.host}/site/proxy"
+        create = "rollout", "create", "--from", f"{proxy}:stable", "--to", "shop-1"
+        for build in 1, 2:
+            self.expect(hq.push(proxy, "stable", Image(build), hq.ci), 201)
+            hq.command(*create, "till")
+            hq.command("rollout", "wait", "till")
+        shop.command("rollout", "rollback", "till")
+        wait_until(lambda: progress(hq, "shop-1").get("state") == "rolled_back", "the head office knows the rollback")
+        self.assert_winner("till", *create, "kiosk")

@@ -238,7 +238,8 @@ actor SiteAgent {
         let change = try await restart(name) { [records, library] in
             guard let before = self.record(of: name), let newest = library.lists.value[name]?.rollout
             else {
-                throw CommandFailure(.usage, "no revision of \(name) has been complete on this node")
+                throw CommandFailure(
+                    .usage, "this node holds no revision of \(name); see edgenode rollout list")
             }
             var record = before
             try record.rollBackSite(from: newest, to: revision, at: time, neighbors: neighbors)
