@@ -71,7 +71,7 @@ class Checkpoint:
             except (Mismatch, PullFailure) as mismatch:
                 assert time.monotonic() < deadline, f"after {TIMEOUT} s, {mismatch}"
                 (self.fleet.folder / "mismatch").write_text(f"{mismatch}\n")
-            time.sleep(1)
+            time.sleep(1.5)
 
     def compare_all(self):
         """The cheapest comparisons come first."""
@@ -132,11 +132,13 @@ class Checkpoint:
         return len(self.node_actives(site, rollout)) > 1
 
     def compare_nodes(self, site):
-        """A node that has missed a revision may stay behind its neighbor only while both wait for a newer one."""
+        """A node may stay behind its neighbor only if that has an abandoned revision, and both wait for a newer one."""
         for rollout, (_, active) in self.progress[site].items():
             found = {node: self.node_progress[node][rollout] for node in nodes_of(site)}
-            is_waiting = all(state == "waiting" and own is not self.model.newest(rollout) for state, own in found.values())
-            is_agreed = is_waiting or not self.is_divided(site, rollout)
+            leading = max(self.node_actives(site, rollout) - {None}, key=lambda one: one.step, default=None)
+            is_abandoned = leading and (leading.is_abandoned or leading not in self.model.histories[rollout])
+            is_waiting = all(state == "waiting" for state, _ in found.values())
+            is_agreed = not self.is_divided(site, rollout) or is_abandoned and is_waiting
             expect(is_agreed and active in self.node_actives(site, rollout), f"{site} has {active}, but its nodes have {found}")
 
     def compare_states(self, name, site):

@@ -74,7 +74,7 @@ class Machine(WanNode):
     """Its log is in the fleet's folder, and lasts across restarts."""
 
     def __init__(self, fleet, network, name, more=""):
-        super().__init__(fleet, network, name, f'{more}[fleet]\ninterval = "2s"\n', fleet.program)
+        super().__init__(fleet, network, name, f'{more}[fleet]\ninterval = "4s"\n', fleet.program)
         self.fleet = fleet
         self.log_file = fleet.folder / f"{name}.log"
         self.log_file.touch()
