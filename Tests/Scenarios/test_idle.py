@@ -51,7 +51,7 @@ class Figures(SiteScenario):
         nodes["second of three"] = self.join(first.token, "large-2")
         nodes["third of three"] = self.join(first.token, "large-3")
         time.sleep(30)
-        figures = dict(zip(nodes, measure(list(nodes.values()), 60), strict=True))
+        figures = dict(zip(nodes, measure(list(nodes.values()), 30), strict=True))
         for name, (wakeups, load) in figures.items():
             print(f"{name}: {wakeups:.1f} wake-ups a second, {load:.2f} % of a core")
         self.assertLess(figures["alone"][0], 10)

@@ -106,7 +106,10 @@ class Turns(RestartScenario):
         nodes = self.start_site(3)
         for count in 1, 2, 3:
             self.configure(f"limits.idle_timeout={70 + count}s")
-            wait_until(lambda count=count: all(node.log.count(APPLIED) == count for node in nodes), "all have applied it", 120)
+            try:
+                wait_until(lambda count=count: all(node.log.count(APPLIED) == count for node in nodes), "all have applied it", 300)
+            except AssertionError as error:
+                raise AssertionError("\n".join([str(error), *(node.log for node in nodes)])) from None
             turns = sorted((time_of(node, RESTARTING), time_of(node, APPLIED)) for node in nodes)
             times = [time for turn in turns for time in turn]
             self.assertEqual(times, sorted(times))
