@@ -210,7 +210,9 @@ class Faults(HandScenario):
     def test_the_only_replica_is_a_node_with_a_link_and_supplies_modules_too(self):
         proxy = self.serve(ModuleProxy())
         nodes = self.shops("shop-a", "shop-a", modules=proxy)
-        for build, node in enumerate(nodes, 1):
+        self.release(1)
+        self.wait()
+        for build, node in enumerate(nodes, 2):
             self.cut(node)
             wait_until(lambda node=node: "reports_through_neighbor" in problems(node), "the node is cut off")
             self.release(build, "--replicas", "1", "--from", f"lib.test/m{build}@v1.0.0")

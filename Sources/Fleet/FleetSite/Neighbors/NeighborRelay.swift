@@ -21,24 +21,28 @@ final class NeighborRelay: Sendable {
         return status.uplinks.filter { !$0.isNeighbor && status.contacts[$0] != .unsupported }
     }
 
-    /// This node's own uplinks that accept its reports.
+    /// This node's own uplinks that have accepted its last report, the overdue ones last.
     var workingUplinks: [Uplink] {
         let (contacts, overdue) = (link.status.value.contacts, overdue.value)
-        return uplinks.filter { contacts[$0] == .accepted && !overdue.contains($0) }
+        let accepted = uplinks.filter { contacts[$0] == .accepted }
+        return accepted.filter { !overdue.contains($0) } + accepted.filter(overdue.contains)
     }
 
     /// See `NeighborState.isConnected`.
     var isConnected: Bool? {
-        guard workingUplinks.isEmpty else { return true }
+        if let best = workingUplinks.first { return overdue.value.contains(best) ? nil : true }
         let contacts = link.status.value.contacts
         return uplinks.allSatisfy { contacts[$0]?.outage != nil } ? false : nil
     }
 
     /// Returns the neighbor through which this node has to report, if any.
     func uplink(among snapshot: NeighborExchange.Snapshot) -> Uplink? {
-        guard let neighbor = snapshot.neighbors.first(where: { $0.state.isConnected == true }) else {
-            return nil
+        // The neighbor in use stays while one of its reports is merely slow.
+        let inUse = snapshot.neighbors.first { member, state in
+            state.isConnected != false && link.status.value.contacts[.neighbor(member.node)] == .accepted
         }
+        let connected = snapshot.neighbors.first { $0.state.isConnected == true }
+        guard let neighbor = inUse ?? connected else { return nil }
         let current = environment.value
         let hasHeadOffice =
             !current.parents.isEmpty || current.usesClusterParents
