@@ -110,6 +110,10 @@ struct SimulatedOperator {
     private func retry(_ name: String) {
         guard office.isUp, let list = office.plan(for: name).current else { return }
         office.retry(name)
+        // A node cannot tell whether a client node waits for the retry or for its first run.
+        for site in fleet.sites where !site.clientNodes.isEmpty {
+            site.context.site.suspects.insert(list.content.builds)
+        }
         // A newer list that a site returns to a restored head office replaces the retry.
         let serials = fleet.sites.flatMap(\.nodes).compactMap { $0.disk.lists[name]?.serial }
         guard serials.allSatisfy({ $0 <= list.serial }) else { return }

@@ -5,6 +5,10 @@ extension SimulatedNode {
     /// Call it when a step has ended the holds of some builds.
     func checkActiveIsHeld(dropping dropped: BuildSet) {
         for active in claims {
+            // A neighbor can choose a revision that this node does not hold until its next attempt.
+            let earlier = history.activations[active.name]?.dropLast() ?? []
+            let wasHeld = earlier.contains { $0.revision.id == active.revision.id && !$0.isGivenUp }
+            if active.cause != .headOffice, !wasHeld, memory.outcomes[active.name] == nil { continue }
             world.expect(
                 .activeRelease, (active.builds & dropped).isEmpty,
                 "\(name) gives up \(active.revision.summary)")
