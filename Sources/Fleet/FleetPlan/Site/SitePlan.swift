@@ -153,7 +153,7 @@ package struct SitePlan: RolloutPlan {
         }
         var record = installed
         record?.review(rollout, at: view.site)
-        let hasNothingToInstall = awaitsCanaries && missingRelease == nil
+        let hasNothingToInstall = awaitsCanaries && missingRelease == nil && revisionToCatchUpWith == nil
         if isRejected || hasNothingToInstall || !rollout.targets(view.site) { record?.earlySettings = nil }
         save(record)
         stage = .choice
