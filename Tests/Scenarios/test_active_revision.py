@@ -1,10 +1,12 @@
 """A node repairs and checks its active revision, whatever the newest one does (docs/rollouts.md#follow-a-rollout)."""
 
 import random
+import time
 
 from harness import wait_until
 from layer_updates import APP
 from rollouts import RolloutScenario, hours, progress, site_of
+from test_guests import GUEST, GuestScenario
 from test_hosted_health import flip_bit, layer_file
 from test_observed_clients import ClientsScenario
 from upstreams import Image
@@ -80,3 +82,25 @@ class Platforms(ClientsScenario):
         self.assertEqual(self.pull(self.release("1").images["arm64"].digest), 200)
         self.release("2")
         self.lacks("fleet.platforms leaves it out")
+
+
+class Lockout(GuestScenario):
+    def test_a_rule_for_guests_that_covers_the_tills_is_a_lasting_problem(self):
+        first = self.release("1")
+        for source in GUEST, "10.9.0.77":
+            self.assertEqual(self.pull(first.digest, source), 200)
+
+        def exclude(*networks):
+            rules = ", ".join(f'{{content = "*", who = "network:{network}", grant = "public"}}' for network in networks)
+            self.configure(f"access.rule=[{rules}]")
+
+        exclude("192.168.50.0/24", "10.0.0.0/8")
+        wait_until(lambda: problems(self.hq, "active_revision_faulty"), "the site has a problem")
+        # The node checks the revision every four report intervals.
+        time.sleep(3)
+        (facts,) = problems(self.hq, "active_revision_faulty")
+        self.assertIn("known clients (10.9.0.77, 192.168.50.7)", facts["reason"])
+        self.assertEqual(self.pull(first.digest, "10.9.0.77"), 401)
+
+        exclude("192.168.50.0/24")
+        wait_until(lambda: site_of(self.hq, "shop-a")["state"] == "ok", "keeping only the guests out is no problem")

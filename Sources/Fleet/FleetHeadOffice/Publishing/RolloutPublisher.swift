@@ -158,13 +158,26 @@ actor RolloutPublisher {
             let plan = plan(for: name)
             _ = try plan.existing()
             try plan.require(revision: context.expectedRevision)
-            let change = namingWinners(try plan.rollBack(to: revision, author: context.author), of: plan)
+            var change = namingWinners(try plan.rollBack(to: revision, author: context.author), of: plan)
+            if let restored = change.list?.restores, hasFailedRun(of: name, revision: restored) {
+                change.notes.append(
+                    "the program has failed for revision \(restored); to go further back, choose a --revision from "
+                        + "edgenode rollout history \(name)")
+            }
             if let list = change.list {
                 try await context.authorize(list.content)
                 try await commit(change, to: name)
             }
             return try RolloutChange(
                 change, of: plan, draft: nil, author: context.author, environment.prefetcher)
+        }
+    }
+
+    /// Whether a node reports that the program has failed for its active revision, which has this number.
+    private nonisolated func hasFailedRun(of name: String, revision: Int) -> Bool {
+        table.value.acceptedRows(of: environment.inventory).contains { row in
+            let progress = row.signed.report.rollouts[name]?.progress
+            return progress?.activeRevision == revision && progress?.run?.state == .failed
         }
     }
 

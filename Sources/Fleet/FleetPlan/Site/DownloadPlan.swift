@@ -113,8 +113,8 @@ struct DownloadPlan: Sendable {
         }
         return .lacksSpace(
             "\(shortage) beside the active revision and revision \(protected.revision), the last good release; "
-                + "raise store.capacity or free disk space, or run `edgenode rollout rollback \(revision.name)` "
-                + "at the head office, and then create this revision again")
+                + "raise store.capacity or free disk space, or run `edgenode rollout rollback \(revision.name) "
+                + "--revision \(protected.revision)` at the head office, and then create this revision again")
     }
 
     /// The last good release, if it has to stay beside the active revision while a newer one is fetched.

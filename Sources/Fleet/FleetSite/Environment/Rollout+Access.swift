@@ -39,7 +39,7 @@ extension Rollout.Content {
         guard !environment.isClusterParent, environment.inventory.sites.isEmpty else { return }
         try checkAccessRules(environment)
         let check = ReleaseCheck(
-            environment.node.clients, prefetcher: environment.prefetcher, access: environment.access,
+            environment.node.clients, prefetcher: environment.prefetcher,
             time: environment.clock.undisputedTime)
         try await check.run(on: self, of: rollout)
     }

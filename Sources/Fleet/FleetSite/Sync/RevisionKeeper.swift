@@ -38,14 +38,29 @@ struct RevisionKeeper: Sendable {
 
     private func keepActive() async throws {
         var omitted: [String: String] = [:]
+        let source = ProblemSource.site("clients of \(name)")
+        defer { records.logger.problems.set(nil, for: source) }
         while true {
             try await agent.waitForSettingsOfRollouts()
             let seen = agent.wakeUps.value
             let environment = agent.environment.value
             let pause = try await pass(environment, omitted: &omitted)
+            records.logger.problems.set(lockout(environment), for: source)
             try await agent.wakeUps.wait(within: pause, clock: environment.clock.monotonic) { $0 != seen }
             try Task.checkCancellation()
         }
+    }
+
+    /// Any device can become a known client, so this is a problem of the site, but leaves the revision complete.
+    private func lockout(_ environment: FleetEnvironment) -> Problem? {
+        guard agent.progress.value.result(ofKeeping: active)?.state == .complete,
+            let clients = environment.node.clients.lockedOutClients(of: name)
+        else { return nil }
+        let reason =
+            "the access rules refuse this node's own network and all of its known clients (\(clients)); "
+            + "narrow the network of the [[access.rule]] that matches them"
+        return Problem(
+            .activeRevisionFaulty, subject: name, ["revision": "\(active.revision)", "reason": reason])
     }
 
     /// Any device can add a platform, so one that is missing is a problem of the site, but leaves the revision complete

@@ -235,7 +235,7 @@ actor SiteAgent {
         -> LocalRollback
     {
         let time = environment.value.clock.agreedSeconds
-        let change = try await restart(name) { [records, library] in
+        var change: LocalRollback = try await restart(name) { [records, library] in
             guard let before = self.record(of: name), let newest = library.lists.value[name]?.rollout
             else {
                 throw CommandFailure(
@@ -258,6 +258,13 @@ actor SiteAgent {
         }
         // The tags are switched before this returns.
         try await switchTags(of: name)
+        let current = environment.value
+        let installer = RolloutInstaller(name, platforms: current.prefetcher.platforms, current, self)
+        if let active = records.records.value[name]?.active, await installer.lacksParts(of: active) {
+            change.notes.append(
+                "this node lacks a part of revision \(active.revision); pulls of it fail until the node reaches "
+                    + "the head office, or another node that stores it")
+        }
         return change
     }
 

@@ -16,6 +16,29 @@ extension ClientTable {
             + outdatedScripts(at: now)
     }
 
+    /// Returns the known clients of a rollout, if the access rules now refuse all of them and the node's own network too.
+    ///
+    /// Rules that keep guests out still admit one of those. If the node's own machine is a client, the rules may be meant
+    /// for it alone, so only machines that were set up as clients count then.
+    func lockedOutClients(of rollout: String, at now: Int64) -> String? {
+        guard !addresses.own.isEmpty, !addresses.own.contains(where: { mayPull(rollout, from: $0, nil) })
+        else {
+            return nil
+        }
+        let known = stored.clients.filter {
+            $0.value.isConfirmed && now - $0.value.lastSeen < Self.problemLifetime
+        }
+        let others = known.filter { $0.key != SiteAddresses.local }
+        guard !others.contains(where: { mayPull(rollout, from: $0.key, $0.value) }) else { return nil }
+        let servesItself = known[SiteAddresses.local] != nil
+        let lockedOut = others.filter { address, record in
+            let hasUsedRollout = record.pulled[rollout] != nil || !isClient(address)
+            return hasUsedRollout && (!servesItself || record.settingsTime != nil)
+        }
+        guard !lockedOut.isEmpty else { return nil }
+        return Self.list(lockedOut.sorted { $0.key < $1.key }.map { (address: $0.key, record: $0.value) })
+    }
+
     /// The refresh never runs code from a node, so only the setup command can replace a client's script.
     private func outdatedScripts(at now: Int64) -> [Problem] {
         let affected = clients { record in

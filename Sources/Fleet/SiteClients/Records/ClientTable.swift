@@ -45,7 +45,7 @@ struct ClientTable: Sendable {
         return !open.isEmpty || !logins.isEmpty || stored.clients[address]?.logins != nil
     }
 
-    private func mayPull(_ rollout: String, from address: String, _ record: ClientRecord?) -> Bool {
+    func mayPull(_ rollout: String, from address: String, _ record: ClientRecord?) -> Bool {
         openRollouts(address)?.contains(rollout) != false || record?.logins?.contains(rollout) == true
     }
 

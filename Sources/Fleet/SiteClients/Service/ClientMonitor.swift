@@ -72,6 +72,7 @@ package final class ClientMonitor: Sendable {
     }
 
     var configuration: NodeConfiguration { settings.withLock { $0 } }
+    var access: AccessRules { audience.withLock { $0.access } }
     var now: Int64 { Int64(time(nil)) }
 
     /// Nil unless the node is enrolled.
@@ -146,6 +147,11 @@ package final class ClientMonitor: Sendable {
 
     /// Returns the number of clients that have pulled a rollout's active revision, or nil if it is unknown.
     package func clientCount(of rollout: String) -> Int? { table.withLock { $0.clientCount(of: rollout) } }
+
+    /// Returns the known clients of a rollout, if the access rules have locked all of them out.
+    package func lockedOutClients(of rollout: String) -> String? {
+        table.withLock { $0.lockedOutClients(of: rollout, at: now) }
+    }
 
     /// The number of manifests that clients have received from this process.
     package var manifestCount: Int { manifests.load(ordering: .relaxed) }

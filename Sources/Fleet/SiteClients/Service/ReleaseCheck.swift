@@ -42,15 +42,13 @@ package struct ReleaseCheck {
     private let monitor: ClientMonitor
     private let configuration: NodeConfiguration
     private let prefetcher: Prefetcher
-    private let access: AccessRules
     private let time: Int64?
 
     /// - Parameter time: seconds since 1970, or nil if this machine's clock is known to be wrong.
-    package init(_ monitor: ClientMonitor, prefetcher: Prefetcher, access: AccessRules, time: Int64?) {
+    package init(_ monitor: ClientMonitor, prefetcher: Prefetcher, time: Int64?) {
         self.monitor = monitor
         self.configuration = monitor.configuration
         self.prefetcher = prefetcher
-        self.access = access
         self.time = time
     }
 
@@ -166,6 +164,8 @@ package struct ReleaseCheck {
     private func firstAdmitted(of addresses: [String], to resource: CheckedResource, isSecure: Bool) async
         -> String?
     {
+        // The listener has the newest rules, which may have arrived since the check began.
+        let access = monitor.access
         for address in addresses {
             let request = Request(withoutLoginFrom: address, isSecure: isSecure)
             guard access.allowsAnonymous(request),
