@@ -63,10 +63,10 @@ class Space(ReleaseScenario):
         fix = large("fix", 23 << 20)
         self.source.add("app", "v1", fix)
         self.create(*TRIAL)
-        self.reaches("shop-a", "failed", "revision 1, the last good release")
+        failure = self.reaches("shop-a", "failed", "revision 1, the last good release")
 
         before = self.node_a.link.count
-        self.hq.command("rollout", "rollback", "till")
+        self.hq.command(*advised(failure["detail"], "rollout rollback"))
         self.assertEqual(self.reaches("shop-a", "complete")["active_revision"], 4)
         self.assert_runs(self.node_a, "v1", good)
         self.assertLess(self.node_a.link.count - before, 1 << 20)
