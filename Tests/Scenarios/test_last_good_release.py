@@ -7,7 +7,7 @@ import shutil
 from full_stores import data_directory
 from harness import ROOT, wait_until
 from layer_updates import APP
-from rollouts import FAST, RolloutScenario, key_of, pins, progress
+from rollouts import FAST, RolloutScenario, advised, key_of, pins, progress
 from runners import start_runner
 from upstreams import Image
 
