@@ -273,7 +273,7 @@ class Enrolled(SiteScenario):
     def test_a_rollout_that_is_removed_and_created_again_leaves_no_problem(self):
         hq = self.head_office(options=["--site-scope", "rollouts"])
         self.enrolled_shop("shop-a")
-        data = random.Random(1).randbytes(20_000)
+        data = random.Random(1).randbytes(150_000)
         for number in range(3):
             if number:
                 hq.command("rollout", "remove", "till")

@@ -28,8 +28,8 @@ extension DeltaService {
     package func takeWholeLayerReason(of name: ReferenceName) async -> WholeLayerReason? {
         guard let entry = context.wholeLayers.take(name), entry.reason != .noBase, entry.reason != .small
         else { return nil }
-        // Chunks replace a base that the sender lacks or may not use, except in a layer that is too small to gain from them.
-        if entry.reason == .baseUnavailable, entry.layer.size < TargetLayer.smallestExchanged { return nil }
+        // Chunks replace a base that the sender lacks or may not use, except in a small layer, which arrives in a pack.
+        if entry.reason == .baseUnavailable, entry.layer.isSmall { return nil }
         let hasBase = if let known = entry.hasBase { known } else { await likelyBase(of: entry.layer) != nil }
         return hasBase ? entry.reason : nil
     }
