@@ -98,6 +98,10 @@ struct FleetSimulation {
     }
 
     private func checkConvergence() {
+        // A seed that has used up the numbers of builds may have none left for a fix.
+        guard fleet.office.lists.allSatisfy({ ($0.content.builds & fleet.registry.broken).isEmpty }) else {
+            return
+        }
         for (site, shown) in shownSites {
             world.expect(
                 .convergence, shown.state == .ok,

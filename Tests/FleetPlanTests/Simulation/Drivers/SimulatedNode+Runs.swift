@@ -22,7 +22,8 @@ extension SimulatedNode {
                 checkStart(of: name, with: $0, after: $1)
             }
             runners[name] = runner
-            if hasEnded, let last = runner.history.last {
+            // A retry that has started supersedes the failure.
+            if let last = runner.history.last, hasEnded || last.result == .running {
                 history.noteRun(of: name, with: last.builds, last.result)
             }
         }

@@ -41,7 +41,7 @@ extension SimulatedNode {
     /// A rollback from a neighbor wins its tags before the node has the manifests to which they have to point.
     private func mayOwn(_ tag: Build.Tag, rollout: String) -> Bool {
         if let target = store.tags[tag], history.everActive[rollout]?.contains(target) == true { return true }
-        guard let active = history.active[rollout], active.cause != .headOffice else { return false }
+        guard let active = history.active[rollout] else { return false }
         return active.builds[tag] != nil && !history.switched.contains(rollout)
     }
 

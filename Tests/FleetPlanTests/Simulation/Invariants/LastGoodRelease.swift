@@ -16,6 +16,12 @@ extension SimulatedNode {
             let isNumberWithdrawn =
                 disk.lists[name]?.withdrawn?.contains(activation.revision.revision) == true
             if revision == nil, isNumberWithdrawn { return [] }
+            // Or it may have lost the promotion, and then withdrawn what this node knew as released.
+            if revision?.isReleased == false, revision?.isAbandoned == true,
+                context.releases.revision(activation.revision.id, of: name)?.isReleased == true
+            {
+                return []
+            }
             if revision?.isGood == false || activation.isGivenUp || activation.isLeft || activation.hasFailed
             {
                 continue

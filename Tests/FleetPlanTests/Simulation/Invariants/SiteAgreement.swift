@@ -16,12 +16,14 @@ extension SimulatedNode {
 }
 
 extension SimulatedSite {
-    /// While a site waits for the canaries, its nodes move only forward, to the released revision. A node stays where it is
+    /// While a site waits for the canaries, its machines move only forward, to the released revision. One stays where it is
     /// if there is none, or if it got a later candidate while the site was a canary.
     func hasRevisionToInstall(_ list: Rollout) -> Bool {
         if list.promoted || list.isCanary(profile.site) { return true }
         guard let released = list.releasedRevision, released.targets(profile.site) else { return false }
-        return nodes.allSatisfy { $0.history.active[list.name]?.revision.id ?? 0 <= released.id }
+        let ofNodes = nodes.compactMap { $0.history.active[list.name]?.revision.id }
+        let ofClientNodes = clientNodes.compactMap { $0.rollouts.activeRevision(of: list.name)?.id }
+        return (ofNodes + ofClientNodes).allSatisfy { $0 <= released.id }
     }
 
     private func isDecided(_ list: Rollout) -> Bool {
