@@ -448,7 +448,8 @@ class Cluster(FullStores, RolloutScenario):
             return [node for node in shop if json.loads(node.command("why", f"{APP}:v1", "--json").stdout)["complete"]]
 
         self.assertEqual(len(holders()), 2)
-        self.assertEqual(sum(method == "GET" and image.layer_digest in path for method, path, _ in self.source.requests), 1)
+        # The head office stocks the revision. The shop gets it once, from there or from the registry.
+        self.assertIn(sum(method == "GET" and image.layer_digest in path for method, path, _ in self.source.requests), (1, 2))
         wait_until(lambda: len(json.loads(self.hq.command("why", f"{APP}:v1", "--json").stdout)["holders"]) == 2, "why names both")
         self.source.down = True
         lost = holders()[0]
