@@ -69,11 +69,9 @@ struct JoiningNodeTests {
         async let next = watcher.next(reading: reading)
 
         try enrollment(key: Self.key).save(in: data)
-        try await clock.waitForSleeper(dueIn: .seconds(1))
-        clock.advance(by: .seconds(1))
-        try await clock.waitForSleeper(dueIn: .seconds(2))
+        // The second wait ends after a whole round in which the watcher has seen the other key.
+        for _ in 0..<2 { #expect(await FilePoller.wait { true }) }
         try enrollment(key: own).save(in: data)
-        clock.advance(by: .seconds(2))
         let restarted = await next
         #expect(restarted?.enrollment?.key == own)
         withExtendedLifetime(folder) {}
