@@ -97,7 +97,7 @@ package struct SiteSettings: Codable, Sendable {
             ? (.refused, "the node's own configuration has fleet.accept_settings = false") : nil
     }
 
-    /// Returns why a node does not learn of new settings at present.
+    /// Returns why a node currently gets no new settings.
     private static func missingRoute(in report: NodeReport?) -> String? {
         guard report?.isIndirect == true else { return nil }
         return

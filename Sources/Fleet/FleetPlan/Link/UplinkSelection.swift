@@ -1,4 +1,4 @@
-/// Chooses the uplinks that a node uses at present.
+/// Chooses the uplinks that a node currently uses.
 ///
 /// A node behind a regional parent has several sealed routes to its head office. It uses the first one, and each further
 /// one only while those before it fail. It reports to a parent itself only if that does not pass sealed requests on.
