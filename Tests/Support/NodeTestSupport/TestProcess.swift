@@ -121,6 +121,9 @@ final class TestProcess: @unchecked Sendable {
         }
 
         private func collect(from handle: FileHandle) {
+            // Foundation keeps the pipes of an ended process. With about 1,350 open descriptors, `Process.run` reads
+            // past its buffer for /proc/self/fd and can crash.
+            defer { try? handle.close() }
             var buffer = [UInt8](repeating: 0, count: 65536)
             while true {
                 let count = read(handle.fileDescriptor, &buffer, buffer.count)

@@ -17,5 +17,6 @@ package func runProgram(_ path: String, _ arguments: [String]) async throws -> (
         }
     }
     process.waitUntilExit()
+    try pipe.fileHandleForReading.close()
     return (process.terminationStatus, output)
 }
