@@ -147,7 +147,7 @@ class ReservedForRoot(FullDisk):
         enter_mount_namespace()
         image, disk = node.folder / "disk", data_directory(node)
         disk.mkdir(parents=True)
-        subprocess.run(["mkfs.ext4", "-q", "-b4096", "-m10", image, "96M"], check=True, capture_output=True)
+        subprocess.run(["/usr/sbin/mkfs.ext4", "-q", "-b4096", "-m10", image, "96M"], check=True, capture_output=True)
         subprocess.run(["mount", "-o", "loop", image, disk], check=True)
         self.addCleanup(subprocess.run, ["umount", "--lazy", disk], check=True)
 

@@ -3,6 +3,7 @@
 import fcntl
 import json
 import random
+import shutil
 import socket
 import subprocess
 import threading
@@ -267,7 +268,7 @@ class Recovery(RoutedScenario):
         self.reaches("applied")
         self.assertIn("current limit 80 Mbit/s", self.status())
 
-    def test_trials_work_on_a_full_disk(self):
+    def confirm_a_proxy_on_a_full_disk(self, has_reserve):
         self.shop = shop = self.machine("shop-1")
         disk = mount_disk(self, shop, 256 << 20)
         shop.command("join", self.token)
@@ -279,16 +280,30 @@ class Recovery(RoutedScenario):
         proxy.delay = 1
         self.configure(f"upstream.proxy={proxy.url}")
         wait_until(lambda: proxy.count, "the trial has begun")
+        if not has_reserve:
+            shutil.rmtree(disk / "state-reserve")
         subprocess.run(["dd", "if=/dev/zero", f"of={disk}/filler", "bs=1M"], capture_output=True, check=False)
         proxy.delay = 0
         self.reaches("applied")
-        wait_until(lambda: "failed to save the state" in shop.log, "the node warns")
-        shop.stop()
-        shop.start()
+        return proxy
+
+    def restart_and_await(self, proxy):
+        self.shop.stop()
+        self.shop.start()
         self.assertIn("current limit 80 Mbit/s", self.status())
         before = proxy.count
-        wait_until(lambda: proxy.count > before, "the trial is repeated", 60)
+        wait_until(lambda: proxy.count > before, "the node uses the proxy again", 60)
         self.reaches("applied")
+
+    def test_trials_work_on_a_full_disk(self):
+        proxy = self.confirm_a_proxy_on_a_full_disk(has_reserve=True)
+        self.assertNotIn("failed to save the state", self.shop.log)
+        self.restart_and_await(proxy)
+
+    def test_a_trial_that_could_not_be_saved_is_repeated(self):
+        proxy = self.confirm_a_proxy_on_a_full_disk(has_reserve=False)
+        wait_until(lambda: "failed to save the state" in self.shop.log, "the node warns")
+        self.restart_and_await(proxy)
 
 
 class OlderHeadOffice(SettingsScenario):
