@@ -60,7 +60,13 @@ class LinkScenario(ClientNodeScenario):
             now = rollouts(till).get("till", {})
             return now.get("active_revision") == revisions[-1] and now.get("run", {}).get("state") == "succeeded"
 
-        wait_until(is_done, f"{till.name} has run revision {revisions[-1]}")
+        try:
+            wait_until(is_done, f"{till.name} has run revision {revisions[-1]}")
+        except AssertionError as error:
+            for node in till, *getattr(self, "members", []):
+                error.add_note(f"{node.name}: {rollouts(node)}\n{node.log[-2000:]}")
+            error.add_note((till.folder / "runner.log").read_text())
+            raise
         self.assertEqual(runs(till), list(revisions))
 
     def waits(self, till, detail):

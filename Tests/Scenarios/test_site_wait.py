@@ -57,7 +57,7 @@ class TwoNodes(WanScenario):
     def setUp(self):
         wan = self.wan()
         self.office = wan.office
-        site = wan.site(nodes=2)
+        self.site = site = wan.site(nodes=2)
         self.first, self.second = site.nodes
         self.pod = Host(wan, site.lan)
 
@@ -72,8 +72,8 @@ class TwoNodes(WanScenario):
         self.office.publish(f"site/app:{number}", Image(number))
         self.office.command("rollout", "create", "till", "--from", f"site/app:{number}", "--to", "shop-*", *options)
 
-    def set_link(self, node, is_up):
-        node.host.run(f"ip route {'del' if is_up else 'add'} unreachable {self.office.host.address}")
+    def set_link(self, node, other, is_up):
+        node.host.run(f"ip route {'del' if is_up else 'add'} unreachable {other.host.address}")
 
     def test_a_cut_link_a_restart_and_superseded_revisions(self):
         first, second = self.first, self.second
@@ -86,15 +86,16 @@ class TwoNodes(WanScenario):
         early.exits(0, "revision 1 of till on shop-1-1: complete")
         self.wait(second, ":1").exits(0)
 
-        self.set_link(second, False)
+        # A node that reaches its neighbor would take the revisions from there.
+        self.set_link(second, self.office, False)
+        self.set_link(second, first, False)
         self.roll_out(2)
         self.wait(first, ":2").exits(0)
         self.ask(second, ":2").exits(1, "revision 1 is active")
-        self.ask(first, ":2", "--all-nodes").exits(1, "shop-1-2 knows no revision")
         self.roll_out(3)
         self.wait(first, ":3").exits(0)
 
-        self.set_link(first, False)
+        self.set_link(first, self.office, False)
         first.stop()
         first.start()
         self.ask(first, ":3").exits(0, "complete")
@@ -103,24 +104,37 @@ class TwoNodes(WanScenario):
         self.assertTrue(first.serves("site/app:1", Image(1)))
         self.ask(first, ":4").exits(1, "timed out")
 
-        self.set_link(second, True)
+        self.set_link(second, self.office, True)
+        self.set_link(second, first, True)
         second.command("reload")
         self.wait(first, ":3", "--all-nodes").exits(0)
         # The second node has skipped this revision.
         self.wait(second, ":2").exits(0, "still stored")
         self.assertTrue(second.serves("site/app:2", Image(2)))
 
+    def test_all_nodes_includes_one_without_a_link_and_one_that_fails(self):
+        self.set_link(self.second, self.office, False)
+        self.roll_out(1)
+        self.wait(self.first, ":1", "--all-nodes").exits(0)
+        self.ask(self.second, ":1").exits(0, "complete")
+        third = self.site.add_node(more='[[policy]]\ntag = "2"\naction = "deny"\nreason = "untested"\n')
+        self.wait(third, ":1").exits(0)
+        self.roll_out(2)
+        self.wait(self.first, ":2").exits(0)
+        self.wait(self.second, ":2").exits(0)
+        self.ask(self.first, ":2", "--all-nodes").exits(65, "on shop-1-3: failed")
+
     def test_a_node_without_the_content_needs_the_replica(self):
         self.roll_out(1, "--replicas", "1")
         self.wait(self.first, ":1", "--all-nodes").exits(0)
         stored = {node: json.loads(node.command("status", "--json").stdout)["node"]["store"]["bytes"] for node in (self.first, self.second)}
         other, replica = sorted(stored, key=stored.get)
-        self.set_link(other, False)
+        self.set_link(other, self.office, False)
         replica.stop()
         wait_until(lambda: self.ask(other, ":1").process.wait() == 1, "the replica is missed")
         waiter = self.wait(other, ":1")
         waiter.logs("content is missing at the site")
-        self.set_link(replica, False)
+        self.set_link(replica, self.office, False)
         replica.start()
         waiter.exits(0, "complete")
 
