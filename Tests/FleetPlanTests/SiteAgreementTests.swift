@@ -170,5 +170,11 @@ private func meet(_ first: inout SiteNode, _ second: inout SiteNode) {
         #expect(own.profile == NeighborState.Profile(record, settings: 1))
         #expect(own.newerLists(of: other) == ["till"])
         #expect(other.newerLists(of: own).isEmpty)
+
+        // The head office may be withholding the list.
+        for isConnected in [true, nil] {
+            own.isConnected = isConnected
+            #expect(own.newerLists(of: other).isEmpty)
+        }
     }
 }

@@ -13,18 +13,18 @@ extension NeighborState {
 
     /// Returns the names of the signed lists to fetch from the neighbor, in sorted order.
     package func newerLists(of neighbor: NeighborState) -> [String] {
-        guard !awaitsProfile(of: neighbor) else { return [] }
+        // A head office withholds the lists that a copy of its backup has signed, until an operator approves them.
+        guard profile == nil || isConnected == false, !awaitsProfile(of: neighbor) else { return [] }
         let newer = neighbor.rollouts.filter { name, entry in
             rollouts[name].map { $0.serial < entry.serial } ?? entry.isTargeted
         }
         return newer.keys.sorted()
     }
 
-    /// The labels, the time zone and the settings decide how to install a list, so they must not arrive after it.
+    /// The labels and the time zone decide how to install a list, so they must not arrive after it.
     private func awaitsProfile(of neighbor: NeighborState) -> Bool {
         guard let profile, let other = neighbor.profile else { return false }
         let decidesAlike = profile.labels == other.labels && profile.timeZone == other.timeZone
-        guard isConnected == false else { return !decidesAlike || profile.settings != other.settings }
         return !decidesAlike && neighbor.isConnected == true
     }
 
