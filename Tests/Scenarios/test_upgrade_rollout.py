@@ -119,6 +119,7 @@ class Runner(RolloutScenario):
 @needs_tools("systemd-root/.stamp")
 class Fleet(unittest.TestCase):
     has_disks = False
+    image = "systemd-root"
 
     def setUp(self):
         self.packages, self.wan = Packages(self), Network(self, "198.51.100")
@@ -130,7 +131,7 @@ class Fleet(unittest.TestCase):
         opt_in(self.node, self.key, report_timeout=10)
 
     def machine(self, name, network):
-        machine = Machine(self, name, shared=[BUILT.parent], has_disk=self.has_disks)
+        machine = Machine(self, name, shared=[BUILT.parent], image=self.image, has_disk=self.has_disks)
         mount_program(machine)
         network.attach(machine)
         machine.run(f"echo {self.wan.prefix}.10 hq.corp.example >>/etc/hosts")
@@ -279,3 +280,11 @@ class Faults(Fleet):
         self.assertIn("cannot return to it", self.roll_out("2", program=migrating, fields={"Edgenode-Store-Format": "99"}))
         self.assert_result("2", "it stays installed, because 1 cannot open the migrated store")
         self.assertIn("warning: 1 cannot open the store once 2 has migrated it", self.log())
+
+
+@needs_tools("systemd-root-trixie/.stamp")
+class Debian13(Fleet):
+    """Its dpkg words the message about a held lock differently."""
+
+    image = "systemd-root-trixie"
+    test_a_held_lock_and_a_dead_link_postpone_the_upgrade = Faults.test_a_held_lock_and_a_dead_link_postpone_the_upgrade
