@@ -4,7 +4,7 @@ import PackageDescription
 let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
-    .treatAllWarnings(as: .error),
+    .treatAllWarnings(as: .error, .when(configuration: .debug)),
 ]
 
 /// For code that tests run for minutes: it is optimized in debug builds too.
