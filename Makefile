@@ -15,8 +15,8 @@ cross := $(if $(arch),$(filter-out $(shell dpkg --print-architecture),$(arch)))
 $(if $(filter-out arm64,$(cross)),$(error cannot cross-build for $(arch); use arch=arm64, or build on a machine of that architecture))
 program := .build$(if $(cross),-arm64)/release/edgenode
 
-.PHONY: help demo run check test soak bench docs format lint lint-scripts lint-swift build arm64 install deb image chart \
-	multiarch-image push-image checksums check-tag clean
+.PHONY: help demo run check test soak bench docs format lint lint-scripts lint-swift build arm64 install deb rpm tar packages \
+	image chart multiarch-image push-image checksums check-tag clean
 
 help: ## Show this list
 	@awk -F ': .*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' Makefile
@@ -68,11 +68,16 @@ arm64: ## Cross-build the release binary for Debian 12 on arm64, .build-arm64/re
 install: ## Install the binary, systemd unit, man page and completions (prefix=/usr/local); before sudo, run make build
 	@DESTDIR="$(DESTDIR)" packaging/install.sh "$(prefix)"
 
-deb: $(cross) ## Build a package for Debian and Ubuntu in dist/ (arch=arm64 cross-builds)
+deb: ## Build a package for Debian and Ubuntu in dist/ (arch=arm64 cross-builds)
+rpm: ## Build a package for RHEL and its rebuilds in dist/ (arch=arm64 cross-builds)
+tar: ## Build an archive with an installer for other systems in dist/ (arch=arm64 cross-builds)
+deb rpm tar: $(cross)
 	@scripts/setup.sh packaging
-	@packaging/build-deb.sh $(if $(cross),--binary $(program)) $(options)
+	@packaging/build-$@.sh $(if $(cross),--binary $(program)) $(options)
 
-image: $(cross) ## Build a container image in dist/ (arch=arm64 cross-builds, options=--git adds git and ssh)
+packages: deb rpm tar ## Build all three packages
+
+image: $(cross) ## Build a container image in dist/ (arch=arm64 cross-builds, options=--git adds git and ssh, --ci the tools for CI)
 	@scripts/setup.sh packaging
 	@packaging/build-image.py $(if $(cross),--binary $(program)) $(options)
 
