@@ -1,7 +1,9 @@
 import ArgumentParser
 import FleetModel
+import Glibc
 import MachineClients
 import NodeConfig
+import NodeEnvironment
 import Support
 
 struct ClientsCommand: AsyncParsableCommand {
@@ -16,9 +18,10 @@ struct ClientsCommand: AsyncParsableCommand {
             commandName: "configure",
             abstract: "Make this machine's docker, containerd, podman and go use its node.",
             discussion: """
-                The command keeps your settings, and ends with a test pull through each client. It stops no container \
-                unless you pass --restart-docker. If a client does not use the node afterwards, it prints the reason \
-                and exits with status 73. You can run it again at any time.
+                If the node is not running, the command enables and starts its service. It keeps your settings, and \
+                ends with a test pull through each client. It stops no container unless you pass --restart-docker. \
+                If a client does not use the node afterwards, it prints the reason and exits with status 73. You can \
+                run it again at any time.
 
                 EXAMPLES
                   sudo edgenode clients configure --dry-run
@@ -30,8 +33,24 @@ struct ClientsCommand: AsyncParsableCommand {
         @OptionGroup var options: ConfigurationOptions
 
         func run() async throws {
-            let configuration = try await options.load().configuration.withHeadOfficeNames()
-            try await setup.configure(configuration.clientFacts, for: configuration).show(json: json)
+            let (loaded, file) = try options.load()
+            let data = DataDirectory(loaded.node.dataDirectory)
+            let startsService =
+                setup.root == nil && getuid() == 0 && !data.isInUse && SystemService.manages(file)
+            if startsService, !setup.dryRun { try startService(for: file) }
+            let configuration = try await loaded.withHeadOfficeNames()
+            var report = try await setup.configure(configuration.clientFacts, for: configuration)
+            if startsService { report.commands.insert("enable and start edgenode.service", at: 0) }
+            try report.show(json: json)
+        }
+
+        private func startService(for file: String?) throws(CommandFailure) {
+            do { _ = try SystemService.start(for: file, restarts: false) } catch {
+                throw CommandFailure(
+                    .unavailable,
+                    "edgenode.service did not start, so no client was changed; see: systemctl status edgenode"
+                )
+            }
         }
     }
 
