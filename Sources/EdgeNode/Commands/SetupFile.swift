@@ -114,10 +114,9 @@ struct SetupFile {
     /// Returns the configuration files that neither a backup nor a new installation provides.
     static func otherFiles(beside file: String) -> [String] {
         let files = FileManager.default
-        let contents = files.contents(atPath: file)
-        let isDefault =
-            contents?.isEmpty == true
-            || contents == files.contents(atPath: "/usr/share/edgenode/cluster.toml")
+        // The file of a new installation has only comments, whose wording depends on the release and the prefix.
+        let lines = files.contents(atPath: file)?.split(separator: UInt8(ascii: "\n"))
+        let isDefault = lines?.allSatisfy { $0.first == UInt8(ascii: "#") } == true
         var paths = isDefault ? [] : [file]
         if let setup = try? SetupFile(beside: file),
             let names = try? files.contentsOfDirectory(atPath: setup.directory)
