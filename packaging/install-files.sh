@@ -8,7 +8,7 @@ program=$1 prefix=${2%/} root=${3:-}
 target=$root$prefix
 umask 022
 system=$("$here/target.sh" "$program")
-read -r architecture sysroot <<<"$system"
+read -r _ sysroot <<<"$system"
 
 install -D -m 755 "$program" "$target/bin/edgenode"
 ln -sf edgenode "$target/bin/docker-credential-edgenode"
@@ -32,18 +32,16 @@ completions fish fish/vendor_completions.d/edgenode.fish
 
 # Elsewhere systemd does not look for services.
 case $prefix in /usr | /usr/local) ;; *) exit 0 ;; esac
-install -d "$target/lib/systemd/system" "$target/lib/sysusers.d"
-for unit in "$here"/*.{service,socket,path}; do
-    sed "s|/usr/bin/edgenode|$prefix/bin/edgenode|" "$unit" >"$target/lib/systemd/system/${unit##*/}"
-done
-# Debian's ISA-L for arm64 has text relocations, so the loader must make its code writable for a moment.
-[ "$architecture" != arm64 ] || sed -i '/^MemoryDenyWriteExecute=/d' "$target"/lib/systemd/system/edgenode{,-proxy,-hosts}.service
-install -m 644 "$here/edgenode.sysusers" "$target/lib/sysusers.d/edgenode.conf"
-if [ "$prefix" = /usr ]; then
-    install -D -m 755 "$here/upgrade.sh" "$target/lib/edgenode/upgrade"
-    install -D -m 644 "$here/upgrade.conf" "$target/lib/systemd/system/edgenode-run@edgenode.service.d/upgrade.conf"
-fi
 
-# debian/postinst copies the first configuration to /etc, so that no upgrade touches the operator's file.
-install -D -m 644 "$here/cluster.toml" "$target/share/edgenode/cluster.toml"
-[ "$prefix" = /usr ] || sed -i "s|/usr/share/|$prefix/share/|" "$target/share/edgenode/cluster.toml"
+# relocate MODE SOURCE TARGET: installs a file of this directory, with PREFIX in edgenode's own paths.
+relocate() {
+    install -D -m "$1" "$here/$2" "$target/$3"
+    sed -i -E "s#/usr/(bin|lib|share|share/doc)/edgenode#$prefix/\1/edgenode#g" "$target/$3"
+}
+for unit in "$here"/*.{service,socket,path}; do relocate 644 "${unit##*/}" "lib/systemd/system/${unit##*/}"; done
+relocate 644 upgrade.conf lib/systemd/system/edgenode-run@edgenode.service.d/upgrade.conf
+relocate 644 edgenode.sysusers lib/sysusers.d/edgenode.conf
+relocate 755 maintain.sh lib/edgenode/maintain
+relocate 755 upgrade.sh lib/edgenode/upgrade
+# maintain.sh copies the first configuration to /etc, so that no upgrade touches the operator's file.
+relocate 644 cluster.toml share/edgenode/cluster.toml

@@ -17,11 +17,17 @@ else
     "$root/scripts/setup.sh"
     program=$("$root/packaging/build-program.sh")
 fi
-"$root/packaging/install-files.sh" "$program" "$prefix" "${DESTDIR:-}"
-first=${DESTDIR:-}$prefix/share/edgenode/cluster.toml configuration=${DESTDIR:-}/etc/edgenode/cluster.toml
-[ ! -e "$first" ] || [ -e "$configuration" ] || install -D -m 644 "$first" "$configuration"
-if [ -n "${DESTDIR:-}" ] || [ ! -e "$prefix/lib/systemd/system/edgenode.service" ]; then exit 0; fi
-# What the package does after it was installed: makes the user and its folder, and tells systemd.
-"$root/packaging/debian/postinst" configure ""
-say "edgenode is installed. Edit /etc/edgenode/cluster.toml, then run: systemctl enable --now edgenode"
-say "After an upgrade, run instead: systemctl restart edgenode"
+if [ -n "${DESTDIR:-}" ]; then
+    "$root/packaging/install-files.sh" "$program" "$prefix" "$DESTDIR"
+    first=$DESTDIR$prefix/share/edgenode/cluster.toml configuration=$DESTDIR/etc/edgenode/cluster.toml
+    [ ! -e "$first" ] || [ -e "$configuration" ] || install -D -m 644 "$first" "$configuration"
+    exit
+fi
+
+# The installer of the tar archive does the rest. The files are staged in the checkout, because /tmp may be small or noexec.
+prefix=$(realpath -ms -- "$prefix")
+work=$(mktemp -d -p "$root" .build-install.XXXXXX 2>/dev/null || mktemp -d)
+trap 'rm -rf "$work"' EXIT
+"$root/packaging/install-files.sh" "$program" "$prefix" "$work"
+cp "$root"/packaging/installer/*.sh "$work$prefix"
+"$work$prefix/install.sh" --prefix "$prefix"

@@ -299,7 +299,17 @@ compare_formats() {
     fi
 }
 
+# The RPM package and the installer have this script too, so that the head office learns why their nodes keep their version.
+check_installation() {
+    case $0:$(installed db:Status-Status) in
+        /usr/local/* | *: | *:not-installed | *:config-files)
+            fail "a rollout can upgrade only the Debian package, which this node does not run; install the new RPM package or archive there by hand"
+            ;;
+    esac
+}
+
 install_release() {
+    check_installation
     image=${ROLLOUT_IMAGES:-}
     [ "$(echo "$image" | grep -c .)" = 1 ] ||
         fail "the rollout edgenode must have exactly one image, from edgenode package publish"
@@ -309,7 +319,7 @@ install_release() {
     [ -z "$result" ] || fail "$result"
     [ ! -e "$trial" ] || fail "an earlier upgrade is unfinished; run: systemctl restart edgenode-run@edgenode"
     check_keys
-    architecture=$(installed Architecture) || fail "edgenode was not installed as a Debian package"
+    architecture=$(installed Architecture)
     fetch
     version=$output
     remember

@@ -20,7 +20,7 @@ touch /usr/bin/edgenode && mount --bind {PROGRAM} /usr/bin/edgenode
 cp {ROOT}/packaging/*.service {ROOT}/packaging/*.socket {ROOT}/packaging/*.path /lib/systemd/system/
 cp {ROOT}/packaging/edgenode.sysusers /usr/lib/sysusers.d/edgenode.conf
 install -D -m 644 {ROOT}/packaging/cluster.toml /usr/share/edgenode/cluster.toml
-{ROOT}/packaging/debian/postinst configure ""
+{ROOT}/packaging/maintain.sh after-install
 mkdir -p /usr/local/lib/docker/cli-plugins && ln -s {COMPOSE}/docker-compose /usr/local/lib/docker/cli-plugins/
 systemctl start docker
 """

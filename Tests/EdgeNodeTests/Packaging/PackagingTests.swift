@@ -122,7 +122,7 @@ struct PackagingTests {
         #expect(unit.contains("User=edgenode"))
         #expect(try text("edgenode.sysusers").hasPrefix("u edgenode "))
         #expect(
-            try text("debian/postinst").contains(
+            try text("maintain.sh").contains(
                 "install -d -m 0700 -o edgenode -g edgenode /var/lib/edgenode"))
         for hardening in [
             "NoNewPrivileges=yes", "ProtectSystem=strict", "ProtectHome=yes",

@@ -39,6 +39,7 @@ struct UpgradeTests {
                 case $word in
                 --property=Environment=*) export "${word#--property=Environment=}" ;;
                 --property=EnvironmentFile=*) . "${word#--property=EnvironmentFile=}"; export EDGENODE_LOG_LEVEL ;;
+                --property=StandardOutput=file:*) exec >"${word#*file:}" 2>&1 ;;
                 --setenv=*) export "${word#--setenv=}" ;;
                 --*) ;;
                 *) break ;;
@@ -55,13 +56,15 @@ struct UpgradeTests {
     ) async throws -> (result: TestProcess.Result, calls: String) {
         _ = try folder.write(settings, to: "cluster.toml")
         let script = try String(
-            contentsOfFile: PackagingTests.root + "/packaging/debian/postinst", encoding: .utf8
+            contentsOfFile: PackagingTests.root + "/packaging/maintain.sh", encoding: .utf8
         ).replacingOccurrences(of: "/run/systemd/system", with: folder.path + "/system")
+            .replacingOccurrences(of: "/run/edgenode", with: folder.path + "/edgenode")
+            .replacingOccurrences(of: "/usr/local", with: folder.path + "/local")
             .replacingOccurrences(of: "/var/lib/edgenode", with: folder.path + "/data")
             .replacingOccurrences(of: "/etc/edgenode", with: folder.path)
         let standard = ["PATH": folder.path + "/bin:/usr/bin:/bin", "CAPACITY": "1GiB", "LEVEL": "info"]
         let result = try await TestProcess.run(
-            "/bin/sh", [try folder.write(script, to: "postinst"), "configure", "0.0.9"],
+            "/bin/sh", [try folder.write(script, to: "maintain"), "after-upgrade", "0.0.9"],
             environment: standard.merging(environment) { $1 })
         return (result, try folder.read("calls"))
     }
