@@ -13,7 +13,7 @@ apt_in() {
         fail "apt-get ${*:3} failed for $2: $(tail -n 1 "$1.log")" "The whole output is in $1.log."
 }
 
-# prepare DIRECTORY ARCHITECTURE SUITE: an empty root directory with the package lists of SUITE.
+# prepare DIRECTORY ARCHITECTURE SUITE [deb-src]: an empty root directory with the package or source lists of SUITE.
 prepare() {
     say "fetching ${1##*/} ($2) from Debian $3"
     rm -rf "$1"
@@ -21,8 +21,8 @@ prepare() {
     ln -s usr/bin usr/sbin usr/lib usr/lib64 "$1"
     touch "$1/apt/status"
     {
-        echo "deb [signed-by=$keyring] http://deb.debian.org/debian $3 main"
-        [ "$3" = sid ] || echo "deb [signed-by=$keyring] http://deb.debian.org/debian-security $3-security main"
+        echo "${4:-deb} [signed-by=$keyring] http://deb.debian.org/debian $3 main"
+        [ "$3" = sid ] || echo "${4:-deb} [signed-by=$keyring] http://deb.debian.org/debian-security $3-security main"
     } >"$1/apt/sources.list"
     apt_in "$1" "$2" update
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# build.sh [SWIFT-BUILD-ARGUMENT...]: cross-builds the release program for Debian 12 on arm64, and prints its path.
+# build.sh [--product PRODUCT]: cross-builds the release program, or another product, for arm64, and prints its path.
 # shellcheck source=../../scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/common.sh"
 cd "$root" || exit
@@ -8,6 +8,8 @@ packaging/arm64/setup.sh
 base=$cache/arm64
 scratch=.build-arm64
 [ $# -gt 0 ] || set -- --product edgenode
+[ "$1" = --product ] && [ $# -ge 2 ] || fail "Usage: build.sh [--product PRODUCT [SWIFT-BUILD-ARGUMENT...]]"
+program=$root/$scratch/release/$2
 
 # Runs a command of Debian sid, which has no network and can write only to the checkout.
 in_toolchain() {
@@ -26,8 +28,11 @@ in_toolchain "${clang[@]}" -fvisibility=hidden -Wall -Werror -c packaging/arm64/
 in_toolchain "${clang[@]}" -std=c++17 -fblocks -fpch-instantiate-templates -x c++-header scripts/standard-headers.h \
     -o "$scratch/standard.pch"
 version=$(packaging/version-object.sh "$scratch" clang -target aarch64-unknown-linux-gnu)
+arguments=$(packaging/link/prepare.sh "$scratch" "$base/sysroot")
+mapfile -t link <<<"$arguments"
 in_toolchain swift build -c release --scratch-path "$scratch" --swift-sdks-path packaging/arm64 --swift-sdk arm64 \
-    --static-swift-stdlib --pkg-config-path /sysroot/usr/lib/aarch64-linux-gnu/pkgconfig --disable-index-store \
+    --static-swift-stdlib "${link[@]}" --disable-index-store \
     -debug-info-format none --disable-automatic-resolution -Xlinker "$root/$scratch/compat.o" \
     -Xlinker "$version" -Xcxx -include-pch -Xcxx "$root/$scratch/standard.pch" "$@" >&2
-echo "$root/$scratch/release/edgenode"
+packaging/check-program.sh "$program"
+echo "$program"
