@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """Builds a container image of the node, without Docker and without root.
 
-    packaging/build-image.py [--binary FILE] [--output FOLDER] [--fast] [--git]
+    packaging/build-image.py [--binary FILE] [--output FOLDER] [--fast] [--unpacked] [--git | --ci]
 
 Without --binary the program is built first. --fast compresses little. The image holds the program, the libraries that it loads, certificate
 authorities and time zones, all as they are on this machine. For a cross-built program, all but the authorities come from the
 arm64 sysroot. It has no shell and runs as a user
 without rights. The same files make the same image, to the last byte. --git builds the variant that also has git, ssh
-and the shell that git needs.
+and the shell that git needs. --ci builds the variant for CI jobs, which ci_image.py describes. --unpacked writes the image's
+files to the folder instead of an archive, for the Dockerfile.
 
 The archive's path is printed. `podman load`, `docker load`, `ctr images import` and K3s's folder of images take it: it is an
 OCI layout whose manifest is Docker's, since only that one has a health check.
@@ -25,6 +26,8 @@ import sys
 import tarfile
 import tempfile
 import time
+
+import ci_image
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 USER = 65532
@@ -275,9 +278,12 @@ def main():
     parser.add_argument("--binary", help="the edgenode binary (default: build it)")
     parser.add_argument("--output", default=ROOT + "/dist", help="the directory for the archive")
     parser.add_argument("--fast", action="store_true", help="use the fastest compression")
-    parser.add_argument("--git", action="store_true", help="include git and ssh, for [[go.git]]")
+    parser.add_argument("--unpacked", action="store_true", help="write the image's files instead of an archive")
+    variants = parser.add_mutually_exclusive_group()
+    variants.add_argument("--git", action="store_true", help="include git and ssh, for [[go.git]]")
+    variants.add_argument("--ci", action="store_true", help="include a shell, git, helm, kustomize and compose, for CI jobs")
     options = parser.parse_args()
-    variant = "-git" if options.git else ""
+    variant = "-git" if options.git else "-ci" if options.ci else ""
 
     program = options.binary or run(ROOT + "/packaging/build-program.sh")
     processor, _, sysroot = run(ROOT + "/packaging/target.sh", program).partition(" ")
@@ -289,17 +295,29 @@ def main():
     moment = source_date()
     created = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(moment))
 
-    layer = file_tree(program, sysroot, moment, options.git).archive()
+    tree = file_tree(program, sysroot, moment, options.git)
+    if options.ci:
+        ci_image.convert(tree, run(ROOT + "/packaging/ci-root.sh", processor))
+    layer = tree.archive()
+    del tree
+    os.makedirs(options.output, exist_ok=True)
+    if options.unpacked:
+        if os.listdir(options.output):
+            fail(f"{options.output} is not empty; name a new directory with --output")
+        subprocess.run(["tar", "-xpC", options.output], input=layer, check=True)
+        return print(options.output)
+    configuration = settings(processor, version, revision, created, layer)
+    if options.ci:
+        configuration["config"] = {**ci_image.SETTINGS, "Labels": configuration["config"]["Labels"]}
     # A tag may have no +. The second one is what the manifests for Kubernetes name.
     tags = sorted({f"localhost/edgenode:{tag}{variant}" for tag in (version.replace("+", "-"), version.split("+")[0])})
-    files = image(settings(processor, version, revision, created, layer), layer, tags, 1 if options.fast else 6)
+    files = image(configuration, layer, tags, 1 if options.fast else 6)
 
     entries = []
     for name, content in files.items():
         entry = tarfile.TarInfo(name)
         entry.size, entry.mode, entry.mtime = len(content), 0o644, moment
         entries.append((entry, content))
-    os.makedirs(options.output, exist_ok=True)
     target = f"{options.output}/edgenode{variant}-image_{version}_{processor}.tar"
     with open(target + ".part", "wb") as file:
         file.write(pack(entries))
