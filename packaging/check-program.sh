@@ -12,7 +12,8 @@ command -v readelf >/dev/null || fail "The readelf command was not found." "Inst
 [ -f "$program" ] || fail "$program is not a file." "Build the program with: make build"
 
 elf() { readelf --wide "$@" -- "$program" 2>/dev/null; }
-dynamic=$(elf --dynamic) && grep -q '(NEEDED)' <<<"$dynamic" ||
+dynamic=$(elf --dynamic || true)
+grep -q '(NEEDED)' <<<"$dynamic" ||
     fail "$program is not a dynamically linked Linux program." "Build the program with: make build"
 
 declare -A permitted

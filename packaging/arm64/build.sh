@@ -8,7 +8,7 @@ packaging/arm64/setup.sh
 base=$cache/arm64
 scratch=.build-arm64
 [ $# -gt 0 ] || set -- --product edgenode
-[ "$1" = --product ] && [ $# -ge 2 ] || fail "Usage: build.sh [--product PRODUCT [SWIFT-BUILD-ARGUMENT...]]"
+[[ $1 = --product && $# -ge 2 ]] || fail "Usage: build.sh [--product PRODUCT [SWIFT-BUILD-ARGUMENT...]]"
 program=$root/$scratch/release/$2
 
 # Runs a command of Debian sid, which has no network and can write only to the checkout.
