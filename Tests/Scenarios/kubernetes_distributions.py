@@ -8,12 +8,14 @@ The distributions themselves do not run. Each class names the source that it fol
 """
 
 import json
+import re
 import threading
 import tomllib
 
 from kubernetes_cluster import CONTAINERD
 
-CRI = 'plugins."io.containerd.grpc.v1.cri"'
+CRI_PLUGIN = "io.containerd.grpc.v1.cri"
+CRI = f'plugins."{CRI_PLUGIN}"'
 
 
 class Distribution:
@@ -98,21 +100,45 @@ class RKE2(K3s):
 
 
 class K0s(Distribution):
-    """k0sproject/k0s: pkg/component/worker/containerd. It merges the drop-in files, and restarts containerd when they change."""
+    """k0sproject/k0s, tags 1.35.7 and 1.36.3: pkg/component/worker/containerd.
+
+    Up to 1.35, k0s merges the drop-in files and generates its files again after each change. From 1.36 on, containerd
+    imports them, and k0s only restarts it. That version does not start beside a file in the older format.
+    """
 
     name, config, hosts = "k0s", "/etc/k0s/containerd.toml", "/etc/k0s/containerd.d/certs.d"
-    merged = None
+    applied = None
+
+    def __init__(self, worker, minor):
+        super().__init__(worker)
+        self.minor = minor
+
+    @staticmethod
+    def generated(minor, directory="/etc/k0s"):
+        """The text of containerd.toml."""
+        if minor < 36:
+            return '# k0s_managed=true\nimports = ["/run/k0s/containerd-cri.toml"]\nversion = 2\n'
+        return f'# k0s_managed=true\nimports = ["{directory}/containerd.d/*.toml"]\nversion = 3\n'
+
+    @staticmethod
+    def requested_drop_in(message):
+        """The path and the text of the file that the sidecar's message asks for."""
+        *lines, path = re.search(r"three lines `(.*?)`, `(.*?)` and `(.*?)` into (\S+);", message).groups()
+        return path, "".join(line + "\n" for line in lines)
 
     def drop_ins(self):
         return {path.name: path.read_text() for path in self.worker.path("/etc/k0s/containerd.d").glob("*.toml")}
 
     def generate(self):
         self.worker.run("mkdir -p /etc/k0s/containerd.d")
-        self.merged, config_path = self.drop_ins(), ""
-        for text in self.merged.values():
-            config_path = tomllib.loads(text)["plugins"]["io.containerd.grpc.v1.cri"]["registry"].get("config_path", config_path)
-        self.worker.write("/run/k0s/containerd-cri.toml", self.settings(config_path))
-        self.worker.write(self.config, '# k0s_managed=true\nimports = ["/run/k0s/containerd-cri.toml"]\nversion = 2\n')
+        self.applied = self.drop_ins()
+        files = [tomllib.loads(text) for text in self.applied.values()]
+        old = [file["plugins"][CRI_PLUGIN] for file in files if CRI_PLUGIN in file["plugins"]]
+        if self.minor < 36:
+            self.worker.write("/run/k0s/containerd-cri.toml", self.settings(old[-1]["registry"]["config_path"] if old else ""))
+        elif old or any(file.get("version", 3) != 3 for file in files):
+            raise AssertionError(f"k0s 1.{self.minor} does not start beside {self.applied}")
+        self.worker.write(self.config, self.generated(self.minor))
 
     def watch(self):
         """Follows the drop-in files in the background. Returns the function that stops this."""
@@ -120,7 +146,7 @@ class K0s(Distribution):
 
         def follow():
             while not is_stopped.wait(3):
-                if self.drop_ins() != self.merged:
+                if self.drop_ins() != self.applied:
                     self.restart_agent()
 
         thread = threading.Thread(target=follow)

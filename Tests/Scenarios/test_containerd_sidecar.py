@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import time
@@ -9,6 +10,7 @@ import tomllib
 from pathlib import Path
 
 from harness import PROGRAM, wait_until
+from kubernetes_distributions import K0s
 from test_containerd_hosts import CORP, EXISTING, MIRRORS, V2, V3, Machine
 
 RELEASED = Path(__file__).parents[1] / "Data/releases/containerd-report/report.json"
@@ -127,22 +129,70 @@ class Sidecar(Machine):
         shutil.rmtree(self.hosts / "a")
         wait_until(lambda: not copy.exists(), "the copy is removed")
 
-    def test_k0s_gets_a_drop_in_unless_containerd_would_reject_it(self):
-        (self.etc / "config.toml").unlink()
-        generated = '# k0s_managed=true\nversion = 3\nimports = ["/run/k0s/containerd-cri.toml"]\n'
-        self.write("../containerd.toml", generated)
-        legacy = self.write("../containerd.d/own.toml", f'version = 3\n{V3}.registry.mirrors."a.test"]\n')
-        drop_in = legacy.with_name("edgenode.toml")
+    def start_k0s(self, minor):
+        (self.etc / "config.toml").unlink(missing_ok=True)
+        self.write("../containerd.toml", K0s.generated(minor, self.etc))
+
+    def add_reported_lines(self):
+        self.wait_for_report("three lines")
+        path, text = K0s.requested_drop_in(self.probe())
+        self.assertFalse(list(self.etc.glob("containerd.d/*.toml")))
+        Path(path).write_text(text)
+        return Path(path)
+
+    def test_k0s_135_is_ready_when_it_has_applied_the_reported_lines(self):
+        self.start_k0s(35)
+        legacy = self.write("../containerd.d/own.toml", f'version = 2\n{V2}.registry.mirrors."a.test"]\n')
         self.start()
         self.wait_for_report("move registry.mirrors")
-        self.assertFalse(drop_in.exists())
         legacy.unlink()
+        drop_in = self.add_reported_lines()
+        self.assertEqual(tomllib.loads(drop_in.read_text()), tomllib.loads(f"version = 2\n{V2}{self.setting}"))
+        for age, path in (60, self.etc / "containerd.toml"), (30, drop_in):
+            os.utime(path, (time.time() - age,) * 2)
         self.wait_for_report("k0s has not applied")
-        self.assertEqual(tomllib.loads(drop_in.read_text()), tomllib.loads(f"version = 3\n{V3}{self.setting}"))
         self.assertIsNotNone(self.probe())
-        self.write("../containerd.toml", generated)
+        self.start_k0s(35)
         self.wait_for_report()
         self.assertIsNone(self.probe())
+
+    def test_k0s_136_is_ready_without_a_restart_of_k0s(self):
+        self.start_k0s(36)
+        (self.etc / "containerd.d").mkdir()
+        self.start()
+        drop_in = self.add_reported_lines()
+        self.assertEqual(tomllib.loads(drop_in.read_text()), tomllib.loads(f"version = 3\n{V3}{self.setting}"))
+        os.utime(self.etc / "containerd.toml", (time.time() - 60,) * 2)
+        os.utime(drop_in, (time.time() - 7,) * 2)
+        self.wait_for_report()
+        self.assertGreaterEqual(time.time() - drop_in.stat().st_mtime, 10)
+        self.assertIsNone(self.probe())
+        self.wait_for_block("_default")
+
+    def test_the_k0s_drop_in_of_release_050_is_only_read(self):
+        drop_in = self.write("../containerd.d/edgenode.toml", f"version = 2\n{V2}{self.setting}")
+        self.start_k0s(35)
+        self.edge.environment["CONTAINERD_REPORT"] = str(self.shared / "report.json")
+        self.edge.configure("")
+        self.edge.start()
+        self.start()
+        self.wait_for_report("k0s 1.36 and later do not start")
+        self.assertIsNone(self.probe())
+        status = self.edge.command("status").stdout
+        self.assertIn("configured to pull through edgenode", status)
+        converted = drop_in.read_text()
+        for old, new in re.findall(r"`([^`]+)` to `([^`]+)`", " ".join(status.split())):
+            converted = converted.replace(old, new)
+        self.assertEqual(tomllib.loads(converted), tomllib.loads(f"version = 3\n{V3}{self.setting}"))
+
+        drop_in.write_text(converted)
+        self.wait_for_report("applies only from k0s 1.36 on")
+        self.start_k0s(36)
+        self.wait_for_report()
+        self.assertEqual(drop_in.read_text(), converted)
+        drop_in.unlink()
+        self.wait_for_report("three lines")
+        self.assertFalse(drop_in.exists())
 
     def test_reports_of_other_releases_are_shown(self):
         report, released = self.shared / "report.json", json.loads(RELEASED.read_text())

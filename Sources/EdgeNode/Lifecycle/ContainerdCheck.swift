@@ -26,7 +26,7 @@ enum ContainerdCheck {
     }
 
     private static func summary(of problems: [Problem]) -> String {
-        if problems.isEmpty { return "configured to pull through edgenode" }
+        if problems.errors.isEmpty { return "configured to pull through edgenode" }
         let isUnknown = problems.contains { unknownStates.contains(where: $0.has) }
         return isUnknown ? "unknown" : "not fully configured"
     }

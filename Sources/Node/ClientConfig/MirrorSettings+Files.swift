@@ -234,10 +234,12 @@ extension MirrorSettings {
         case .k0s:
             notes.append(
                 """
-                once, create /etc/k0s/containerd.d/registry.toml, then restart k0s
-                  version = 2    # with containerd 2: version = 3 and "io.containerd.cri.v1.images"
-                  [plugins."io.containerd.grpc.v1.cri".registry]
+                once, create /etc/k0s/containerd.d/registry.toml; k0s then restarts containerd
+                  version = 3
+                  [plugins."io.containerd.cri.v1.images".registry]
                     config_path = "/etc/k0s/containerd.d/certs.d"
+                k0s 1.35 and earlier need version = 2 and "io.containerd.grpc.v1.cri"; change both before
+                you upgrade to 1.36, which does not start with them
                 """)
         }
         return notes

@@ -21,7 +21,7 @@ package struct ContainerdReport: Sendable, Codable, Equatable {
     package var sandboxImage: String?
     /// True if the distribution sets the pause image in a file that the sidecar does not see.
     package var hidesSandboxImage: Bool?
-    /// The reasons why pulls bypass the node, each with its remedy. Nodes of release 0.5.0 and earlier read only these.
+    /// The errors and warnings, each with its remedy. Nodes of release 0.5.0 and earlier read only these.
     package private(set) var problems: [String] = []
     /// One entry for each of `problems`. Nil if there are none, and in the reports of release 0.5.0 and earlier.
     private var codes: [Entry]?
@@ -44,7 +44,7 @@ package struct ContainerdReport: Sendable, Codable, Equatable {
     }
 
     /// A problem whose code is missing or unknown is from a sidecar of another release, and keeps that sidecar's words.
-    private var reportedProblems: [Problem] {
+    var reportedProblems: [Problem] {
         problems.enumerated().map { index, text in
             guard let entry = codes?.dropFirst(index).first, let code = ProblemCatalog.code(named: entry.code)
             else { return Problem(.containerdUnclassified, subject: "\(index + 1)", ["reason": text]) }

@@ -25,7 +25,6 @@ package final class ContainerdWatcher {
 
     private let settings: Settings
     private let hosts: HostsDirectory
-    private let dropIn: K0sDropIn
     private let lock: DirectoryLock
     private let ca: () throws -> [UInt8]?
     private let log: (String) -> Void
@@ -45,7 +44,6 @@ package final class ContainerdWatcher {
         self.ca = ca
         self.log = log
         hosts = HostsDirectory(settings.hostsDirectory, log: log)
-        dropIn = K0sDropIn(configDirectory: settings.configDirectory)
         lock = DirectoryLock(settings.hostsDirectory)
         wasWritable = access(settings.hostsDirectory, W_OK) == 0
         // Blocks are first written when containerd can use them, so they show that an earlier pod was in service.
@@ -88,11 +86,12 @@ package final class ContainerdWatcher {
         do {
             let config = try DaemonConfig(directory: settings.configDirectory)
             inputs = config.files + config.files.map { String($0[..<($0.lastIndex(of: "/") ?? $0.endIndex)]) }
+            if let k0s = config.k0s { inputs.append(k0s.directory) }
             report.sandboxImage = config.sandboxImage
             report.hidesSandboxImage = config.isManagedByK0s && config.sandboxImage == nil
             logins = HostLogins(
                 config, hostsDirectory: hosts.path, mirrors: settings.mirrors, previous: logins)
-            report.add(repair(config))
+            report.add(repair(config) + (config.k0s?.conversions ?? []))
         } catch {
             logins = HostLogins()
             report.add([error])
@@ -104,34 +103,22 @@ package final class ContainerdWatcher {
 
     /// Undoes the changes to the host.
     /// - Returns: the failures.
-    package func restore() throws -> [String] {
-        let failures = try hosts.restore(settings.mirrors)
-        // The administrator's own registry directories need config_path too.
-        if HostFiles.exists(dropIn.path), ((try? HostFiles.names(in: hosts.path)) ?? []).isEmpty {
-            try HostFiles.remove(dropIn.path)
-            log("removed \(dropIn.path)")
-        }
-        return failures
-    }
+    package func restore() throws -> [String] { try hosts.restore(settings.mirrors) }
 
-    private func repair(_ original: DaemonConfig) -> [Problem] {
-        var config = original
+    private func repair(_ config: DaemonConfig) -> [Problem] {
         let certificates: [UInt8]?
         do {
             certificates = try ca()
-            if config.isManagedByK0s || config.hostsDirectories.contains(where: { !HostFiles.exists($0) }) {
+            if config.hostsDirectories.contains(where: { !HostFiles.exists($0) }) {
                 try HostFiles.createDirectory(hosts.path)
-            }
-            if try dropIn.install(hostsDirectory: hosts.path, config: config, willWrite: willWrite) {
-                log("set config_path in \(dropIn.path)")
-                config = try DaemonConfig(directory: settings.configDirectory)
             }
         } catch {
             return [error as? Problem ?? Problem(.containerdSetupFailed, ["reason": "\(error)"])]
         }
         var obstacle = config.problem(using: hosts.path)
-        if !isInService, obstacle == nil, dropIn.isPending(config) {
-            obstacle = Problem(.containerdPathPending, subject: dropIn.path)
+        if !isInService, obstacle == nil, let pending = config.k0s?.pendingRestart() {
+            obstacle = pending
+            hasPostponedWork = true
         }
         let docker = HostsDirectory.dockerDirectory
         if config.hostsDirectories.contains(docker), docker != hosts.path, !HostFiles.exists(docker) {
@@ -184,7 +171,7 @@ package final class ContainerdWatcher {
         for problem in report.problems where published?.problems.contains(problem) != true {
             log("\(isInService ? "warning" : "not ready"): \(problem)")
         }
-        if report.problems.isEmpty { log("containerd is configured to pull through edgenode") }
+        if report.reportedProblems.errors.isEmpty { log("containerd is configured to pull through edgenode") }
         do {
             try report.write(to: Self.reportFile(in: settings.sharedDirectory))
             published = report

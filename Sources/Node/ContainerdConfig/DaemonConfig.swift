@@ -12,6 +12,8 @@ package struct DaemonConfig {
     private(set) var files: [String] = []
     /// Whether k0s generates the file from its drop-in files.
     private(set) var isManagedByK0s = false
+    /// Nil unless `isManagedByK0s`.
+    private(set) var k0s: K0sSettings?
     package private(set) var version = 1
     /// The entries of `config_path`, in the order in which containerd searches them.
     package private(set) var hostsDirectories: [String] = []
@@ -59,7 +61,7 @@ package struct DaemonConfig {
             files.append(file)
             merge(root, from: file)
             for pattern in root["imports"]?.stringValues ?? [] {
-                // k0s merges its drop-in files into this file, whose directory also has containerd's socket.
+                // k0s 1.35 merges its drop-in files into this file, whose directory also has containerd's socket.
                 let isMerged = isManagedByK0s && pattern.hasSuffix("/containerd-cri.toml")
                 let imported = Self.absolute(isMerged ? "containerd.d/*.toml" : pattern, in: file)
                 pending += imported.contains("*") ? expand(imported) : [imported]
@@ -73,7 +75,7 @@ package struct DaemonConfig {
         let root: TOMLNode?
         do {
             let bytes = try read(file)
-            if file == path { isManagedByK0s = bytes.map(K0sDropIn.isManaged) ?? false }
+            if file == path { isManagedByK0s = bytes.map(K0sSettings.isManaged) ?? false }
             root = try bytes.map(TOMLNode.init(bytes:))
         } catch {
             throw Problem(.containerdConfigInvalid, subject: file, ["reason": "\(error)"])
@@ -94,6 +96,7 @@ package struct DaemonConfig {
     func problem(using directory: String) -> Problem? {
         if isCRIDisabled { return Problem(.containerdCRIDisabled, subject: path) }
         guard let listed = hostsDirectories.first else {
+            if let k0s, !hasLegacySettings { return k0s.missingLines(for: directory) }
             let plugin = Self.plugin(version)
             return hasLegacySettings
                 ? Problem(
@@ -120,7 +123,14 @@ package struct DaemonConfig {
     private mutating func merge(_ root: [String: TOMLNode], from file: String) {
         var fileVersion = version
         if case .integer(let number) = root["version"]?.value { fileVersion = number }
-        if file == path { version = fileVersion }
+        if file == path {
+            version = fileVersion
+            if isManagedByK0s { k0s = K0sSettings(path: path, version: version) }
+        } else if isManagedByK0s {
+            k0s?.add(dropIn: root, from: file)
+            // Each version of k0s accepts only its own format.
+            fileVersion = version
+        }
         let disabled = root["disabled_plugins"]?.stringValues ?? []
         if (1...3).contains(where: { disabled.contains(Self.plugin($0)) }) { isCRIDisabled = true }
         let plugin = root["plugins"]?.members[Self.plugin(fileVersion)]?.members ?? [:]

@@ -15,6 +15,7 @@ extension ProblemCatalog {
             .containerdConfigInvalid, .containerdCRIDisabled, .containerdPathUnset,
             .containerdLegacySettings, .containerdPathElsewhere, .containerdPathOverridden,
             .containerdPathList, .containerdPathPending, .containerdPathUnmounted,
+            .containerdDropInMissing, .containerdDropInIgnored, .containerdDropInOutdated,
             .containerdSettingsHidden, .containerdMirrorUnusable, .containerdHostsFileUnchanged,
             .containerdFileRewritten, .containerdManagedElsewhere, .containerdSetupFailed,
             .containerdCAUnreadable, .containerdSettingsUnshared, .containerdLoginsUnshared,
@@ -355,6 +356,33 @@ extension ProblemCode {
         summary: "the sidecar cannot see a directory of config_path",
         text: "config_path in {subject} lists {directory}",
         remedy: "add its directory on the host to the chart value containerd.extraDirs")
+
+    package static let containerdDropInMissing = ProblemCode(
+        "containerd_drop_in_missing", .error,
+        summary: "k0s needs a drop-in file that sets config_path",
+        text: "config_path is not set for this version of k0s, so pulls bypass edgenode",
+        remedy: """
+            put the three lines `version = {version}`, `[plugins."{plugin}".registry]` and `config_path = \
+            "{directory}"` into {subject}; k0s then restarts containerd
+            """)
+
+    package static let containerdDropInIgnored = ProblemCode(
+        "containerd_drop_in_ignored", .error,
+        summary: "a drop-in file is for a later version of k0s",
+        text: "config_path in {subject} applies only from k0s 1.36 on, so pulls bypass edgenode",
+        remedy: """
+            upgrade k0s, or use the three lines `version = {version}`, `[plugins."{plugin}".registry]` and \
+            `config_path = "{directory}"` until then
+            """)
+
+    package static let containerdDropInOutdated = ProblemCode(
+        "containerd_drop_in_outdated", .warning,
+        summary: "a drop-in file needs a conversion for k0s 1.36",
+        text: "k0s 1.36 and later do not start while {subject} has the format of k0s 1.35",
+        remedy: """
+            just before such a version starts, change `version = 2` to `version = 3` and \
+            `io.containerd.grpc.v1.cri` to `io.containerd.cri.v1.images` in that file
+            """)
 
     package static let containerdSettingsHidden = ProblemCode(
         "containerd_settings_hidden", .error,
