@@ -19,7 +19,7 @@ from kubernetes_images import (
 )
 from machines import recipe
 
-INSTALL = "docs/kubernetes.md", "Install on Kubernetes"
+INSTALL = "docs/kubernetes.md", "Install from a checkout"
 UPGRADE = "docs/upgrade.md", "Upgrade or roll back the chart"
 JOIN = "docs/kubernetes.md", "Join a Kubernetes cluster to a fleet"
 NODE_IMAGE, NEXT_IMAGE = "registry.corp.example/edgenode:0.5.0", "registry.corp.example/edgenode:next"

@@ -1,6 +1,7 @@
 """Helm renders the chart, and edgenode reads the configuration that a pod would mount (docs/kubernetes.md)."""
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -10,6 +11,7 @@ import unittest
 from pathlib import Path
 
 from harness import PROGRAM, ROOT
+from machines import recipe
 from requirements import needs_tools
 
 CHECKERS = ROOT / ".cache/checkers"
@@ -23,8 +25,8 @@ def parse_yaml(text):
     return [document for document in yaml.safe_load_all(text) if document]
 
 
-def helm_template(values, chart=CHART):
-    command = [CHECKERS / "bin/helm", "template", "cache", chart, "--namespace", "edge", "--values", "-"]
+def helm_template(values, chart=CHART, options=()):
+    command = [CHECKERS / "bin/helm", "template", "cache", chart, "--namespace", "edge", "--values", "-", *options]
     return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, timeout=60, check=False)
 
 
@@ -123,7 +125,8 @@ class Chart(unittest.TestCase):
             ("k3s", {}, f"{k3s}/certs.d", [k3s]),
             ("k3s", released, f"{k3s}/certs.d", [k3s]),
             ("k3s", {"configDir": "/data/etc", "hostsDir": "/data/hosts"}, "/data/hosts", ["/data/hosts"]),
-            ("k0s", {"hostsDir": released["hostsDir"]}, released["hostsDir"], ["/etc/k0s", released["hostsDir"]]),
+            ("k0s", {"hostsDir": released["hostsDir"]}, released["hostsDir"], [released["hostsDir"]]),
+            ("k0s", {}, "/etc/k0s/containerd.d/certs.d", ["/etc/k0s/containerd.d/certs.d"]),
             ("microk8s", {}, f"{snap}/current/args/certs.d", [snap]),
             ("talos", {}, "/etc/cri/conf.d/hosts", ["/etc/cri/conf.d/hosts"]),
         ]:
@@ -135,6 +138,26 @@ class Chart(unittest.TestCase):
             self.assertNotRegex(json.dumps(sources), "docker|Directory")
         self.assertEqual(self.settings(distribution="k3s")["store"]["minimum_free"], "10%")
 
+    def test_the_manual_lists_every_host_path_of_the_sidecar(self):
+        section = (ROOT / "docs/kubernetes.md").read_text().split("### Host directories")[1].split("\n#")[0]
+        rows = re.findall(r"(?m)^\| `(\w+)` \|(.*?)\|(.*?)\|", section)[1:]
+        schema = json.loads((CHART / "values.schema.json").read_text())
+        self.assertEqual([row[0] for row in rows], schema["properties"]["distribution"]["enum"])
+        for distribution, *cells in rows:
+            pod = node_pod(self.render(distribution=distribution))
+            paths = {name: volume["hostPath"]["path"] for name, volume in volumes(pod).items() if "hostPath" in volume}
+            [sidecar] = [container for container in pod["spec"]["containers"] if container["name"] == "containerd"]
+            mounted = {(paths[mount["name"]], mount.get("readOnly", False)) for mount in sidecar["volumeMounts"] if mount["name"] in paths}
+            listed = {(path, is_read_only) for cell, is_read_only in zip(cells, (True, False), strict=True) for path in re.findall("`(.*?)`", cell)}
+            self.assertEqual(listed, mounted, distribution)
+
+    def test_the_selinux_label_applies_to_every_container(self):
+        self.assertNotIn("seLinuxOptions", json.dumps(node_pod(self.render())))
+        result = helm_template({}, options=recipe("docs/kubernetes.md", "With SELinux").split())
+        [pod] = [item["spec"]["template"]["spec"] for item in parse_yaml(result.stdout) if item["kind"] == "DaemonSet"]
+        self.assertEqual(pod["securityContext"]["seLinuxOptions"], {"type": "spc_t"})
+        self.assertNotIn("seLinuxOptions", json.dumps(pod["initContainers"] + pod["containers"]))
+
     def test_rendering_is_reproducible(self):
         self.assertEqual(self.render(), self.render())
 
@@ -143,6 +166,7 @@ class Chart(unittest.TestCase):
             ({"pullSecret": ["a"]}, "pullSecret"),
             ({"pullSecrets": ["a/b/c"]}, "pullSecrets"),
             ({"containerd": {"hostDir": "/a"}}, "hostDir"),
+            ({"seLinuxOptions": {"label": "spc_t"}}, "label"),
             ({"updateStrategy": {"rollingUpdate": {"maxSurge": 1}}}, "maxSurge"),
             ({"config": {"node": {"listen": ["0.0.0.0:1"]}}}, "`port`"),
         ]:

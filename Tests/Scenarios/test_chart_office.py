@@ -33,8 +33,8 @@ def write_tokens(node, ci="c"):
 
 @needs_tools("checkers/bin/helm")
 class Templates(unittest.TestCase):
-    def render(self, office=None, **others):
-        result = helm_template(values(office, **others))
+    def render(self, office=None, options=(), **others):
+        result = helm_template(values(office, **others), options=options)
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertNotIn("helm.sh/hook", result.stdout)
         return {item["kind"]: item for item in parse_yaml(result.stdout) if item["metadata"]["name"] == "cache"}
@@ -51,6 +51,26 @@ class Templates(unittest.TestCase):
         self.assertEqual(objects["Service"]["spec"]["ports"], [{"name": "http", "port": 30443, "targetPort": "http", "nodePort": 30443}])
         self.assertIn('listen = ["[::]:30443"]', objects["ConfigMap"]["data"]["cluster.toml"])
 
+    def test_only_a_new_installation_on_k3s_gets_a_route_through_traefik(self):
+        k3s, traefik = "--kube-version=v1.34.3+k3s1", "--api-versions=traefik.io/v1alpha1"
+        for office, options, service, has_route in (
+            ({}, [k3s, traefik], "ClusterIP", True),
+            ({"service": {"type": "Traefik"}}, ["--is-upgrade"], "ClusterIP", True),
+            ({}, [k3s, traefik, "--is-upgrade"], "LoadBalancer", False),
+            ({}, [k3s], "LoadBalancer", False),
+            ({}, [traefik], "LoadBalancer", False),
+            ({"port": 8443}, [k3s, traefik], "LoadBalancer", False),
+            ({"host": "192.0.2.1"}, [k3s, traefik], "LoadBalancer", False),
+            ({"service": {"type": "LoadBalancer"}}, [k3s, traefik], "LoadBalancer", False),
+            ({"service": {"annotations": {"pool": "office"}}}, [k3s, traefik], "LoadBalancer", False),
+            ({"ingress": {"enabled": True}}, [k3s, traefik], "ClusterIP", False),
+        ):
+            with self.subTest(office=office, options=options):
+                objects = self.render(office, options)
+                self.assertEqual((objects["Service"]["spec"]["type"], "IngressRouteTCP" in objects), (service, has_route))
+        routes = self.render({"formerHosts": ["old.example"]}, [k3s, traefik])["IngressRouteTCP"]["spec"]["routes"]
+        self.assertEqual([route["match"] for route in routes], ["HostSNI(`edge.corp.example`)", "HostSNI(`old.example`)"])
+
     def test_values_without_effect_are_refused(self):
         for given, message in (
             ({"mode": "head-office", "secret": "tokens"}, "needs headOffice.host"),
@@ -63,6 +83,8 @@ class Templates(unittest.TestCase):
             (values({"ingress": {"className": "nginx"}}), "without headOffice.ingress.enabled"),
             (values({"ingress": {"enabled": True}, "service": {"type": "LoadBalancer"}}), "of the type ClusterIP"),
             (values({"service": {"type": "NodePort"}}), "such as 30443"),
+            (values({"service": {"type": "Traefik"}, "host": "192.0.2.1"}), "needs a DNS name"),
+            (values(seLinuxOptions={"type": "spc_t"}), "the value seLinuxOptions.type has no effect"),
             (values({"replicas": 3}), "replicas"),
             (values({"replicas": 2, "restoreFrom": "/backups"}), "a backup belongs to one node"),
             (values({"sites": [{"name": "shop"}, {"name": "shop"}]}), "has shop twice"),

@@ -52,6 +52,10 @@ containerd:
   # another directory: use /etc/pki/ca-trust/extracted/pem on RHEL, and /var/lib/ca-certificates on SUSE.
   caDir: /etc/ssl/certs
 
+# The SELinux label of the pod. Where containerd enforces SELinux, as with RKE2 on RHEL, set {type: spc_t}, because the
+# default type may not write to the host's directories.
+seLinuxOptions: {}
+
 # These two need the Prometheus Operator. Add the labels that your Prometheus selects.
 serviceMonitor:
   enabled: false
@@ -108,7 +112,8 @@ headOffice:
     size: 50Gi
     className: ""
   service:
-    # LoadBalancer, NodePort or ClusterIP. The default is LoadBalancer, or ClusterIP with an Ingress.
+    # LoadBalancer, NodePort, ClusterIP, or Traefik, which is ClusterIP with a route that passes TLS through Traefik.
+    # The default is LoadBalancer, ClusterIP with an Ingress, and Traefik for a new installation on K3s.
     type: ""
     annotations: {}
   # The Ingress terminates TLS with a certificate that the sites' systems trust.

@@ -30,6 +30,33 @@
 {{- end }}
 {{- end }}
 
+{{/*
+Returns headOffice.service.type or its default. On K3s, Traefik has port 443 of each machine, so a second load balancer gets
+no address. An upgrade keeps the Service that it finds, because another controller, such as MetalLB, may have given it one.
+*/}}
+{{- define "edgenode.headOffice.serviceType" }}
+{{- $office := .Values.headOffice }}
+{{- /* Traefik routes by the TLS server name, which a client does not send for an IP address. */}}
+{{- $isRoutable := and (eq (int $office.port) 443) (not (regexMatch "^[0-9.]+$" $office.host)) }}
+{{- $hasTraefik := and (contains "+k3s" .Capabilities.KubeVersion.Version) (.Capabilities.APIVersions.Has "traefik.io/v1alpha1") }}
+{{- $type := "LoadBalancer" }}
+{{- if $office.service.type }}
+  {{- $type = $office.service.type }}
+{{- else if $office.ingress.enabled }}
+  {{- $type = "ClusterIP" }}
+{{- else if and $hasTraefik $isRoutable }}
+  {{- $present := dig "spec" "type" "" (lookup "v1" "Service" .Release.Namespace .Release.Name) }}
+  {{- /* The annotations of a new Service are meant for a load balancer. */}}
+  {{- if or (eq $present "ClusterIP") (and (not $present) .Release.IsInstall (not $office.service.annotations)) }}
+    {{- $type = "Traefik" }}
+  {{- end }}
+{{- end }}
+{{- if and (eq $type "Traefik") (not $isRoutable) }}
+  {{- fail "headOffice.service.type=Traefik needs a DNS name in headOffice.host, and headOffice.port=443; otherwise use the type NodePort" }}
+{{- end }}
+{{- $type }}
+{{- end }}
+
 {{/* Refuses the values of a site. It lists those that a head office has, so that a new value is not ignored. */}}
 {{- define "edgenode.headOffice.refuseOthers" }}
 {{- $defaults := include "edgenode.headOffice.siteDefaults" . | fromYaml }}
@@ -145,7 +172,9 @@ volumeMounts:
 {{- $exec := printf "%s exec sts/%s -- edgenode" $kubectl .Release.Name -}}
 Point the DNS name {{ .Values.headOffice.host }} at the address that this shows:
 
-  {{ $kubectl }} get {{ if .Values.headOffice.ingress.enabled }}ingress{{ else }}service{{ end }} {{ .Release.Name }}
+{{ if eq (include "edgenode.headOffice.serviceType" .) "Traefik" }}  kubectl get service --all-namespaces -l app.kubernetes.io/name=traefik
+{{- else }}  {{ $kubectl }} get {{ if .Values.headOffice.ingress.enabled }}ingress{{ else }}service{{ end }} {{ .Release.Name }}
+{{- end }}
 
 Wait for the pods, and then check the head office:
 

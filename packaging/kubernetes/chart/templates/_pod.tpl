@@ -39,6 +39,9 @@ enableServiceLinks: false
 securityContext:
   fsGroup: 65532
   seccompProfile: {type: RuntimeDefault}
+  {{- with .Values.seLinuxOptions }}
+  seLinuxOptions: {{ toJson . }}
+  {{- end }}
 {{- end }}
 
 {{- define "edgenode.mounts" -}}

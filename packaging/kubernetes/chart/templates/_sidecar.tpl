@@ -38,10 +38,10 @@ minimumFree: 16%
 {{- $isSnap := hasPrefix "/var/snap/microk8s/" $root }}
 {{- if $isSnap }}{{ $root = "/var/snap/microk8s" }}{{ end }}
 {{- /* A distribution may delete the hosts directory, which only a mount of its parent survives. */}}
-{{- $coversHosts := and (hasPrefix (print $root "/") (print $hosts "/")) (not (has $root (list "/etc/containerd" "/etc/cri"))) }}
+{{- $coversHosts := and (hasPrefix (print $root "/") (print $hosts "/")) (not (has $root (list "/etc/containerd" "/etc/cri" "/etc/k0s"))) }}
 - name: containerd-config
   mountPath: {{ quote $root }}
-  readOnly: {{ not (or $coversHosts (eq $root $hosts) (eq .Values.distribution "k0s")) }}
+  readOnly: {{ not (or $coversHosts (eq $root $hosts)) }}
   {{- if $isSnap }}
   # The volumes of other pods are mounted below it, and must not stay in use.
   mountPropagation: HostToContainer

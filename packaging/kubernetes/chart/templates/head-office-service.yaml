@@ -1,7 +1,8 @@
 {{- if eq (toString .Values.mode) "head-office" }}
 {{- include "edgenode.headOffice.values" . }}
 {{- $office := .Values.headOffice }}
-{{- $type := $office.service.type | default ($office.ingress.enabled | default false | ternary "ClusterIP" "LoadBalancer") }}
+{{- $type := include "edgenode.headOffice.serviceType" . }}
+{{- $hosts := uniq (prepend $office.formerHosts $office.host) }}
 {{- /* Some ingress controllers choose TLS for port 443, and could not verify the pods. */}}
 {{- $port := $office.ingress.enabled | default false | ternary 80 (int $office.port) }}
 apiVersion: v1
@@ -13,7 +14,7 @@ metadata:
   annotations: {{ toJson . }}
   {{- end }}
 spec:
-  type: {{ $type }}
+  type: {{ eq $type "Traefik" | ternary "ClusterIP" $type }}
   selector: {{ include "edgenode.labels" . }}
   ports:
     - name: http
@@ -22,8 +23,24 @@ spec:
       {{- if eq $type "NodePort" }}
       nodePort: {{ $port }}
       {{- end }}
+{{- if eq $type "Traefik" }}
+---
+# Traefik's read timeout, which ends a slow push after 60 seconds, does not apply to a connection that it passes through.
+apiVersion: traefik.io/v1alpha1
+kind: IngressRouteTCP
+metadata:
+  name: {{ .Release.Name }}
+  {{- include "edgenode.headOffice.metadata" . | nindent 2 }}
+spec:
+  entryPoints: [websecure]
+  tls: {passthrough: true}
+  routes:
+    {{- range $hosts }}
+    - match: HostSNI(`{{ . }}`)
+      services: [{name: {{ $.Release.Name }}, port: {{ $port }}}]
+    {{- end }}
+{{- end }}
 {{- if $office.ingress.enabled }}
-{{- $hosts := uniq (prepend $office.formerHosts $office.host) }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
