@@ -6,18 +6,22 @@ source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 target=$cache/kubernetes
 conda=(kubernetes-{server,node,client}"=1.34.3" kubernetes-helm=4.1.3 etcd runc=1.4.1 cni-plugins=1.3.0)
 
-fetch_kubernetes() {
-    is_current "$target/conda" "${conda[*]}" && return
-    say "fetching Kubernetes from conda-forge"
-    rm -rf "$target/conda"
-    micromamba create --yes --quiet --prefix "$target/conda" --channel conda-forge "${conda[@]}" >"$target/conda.log" 2>&1 ||
-        fail "micromamba could not install ${conda[*]}: $(tail -n 1 "$target/conda.log")"
-    echo "${conda[*]}" >"$target/conda/.stamp"
+# Usage: fetch_conda DIRECTORY PACKAGE...
+fetch_conda() {
+    local prefix=$1
+    shift
+    is_current "$prefix" "$*" && return
+    say "fetching $* from conda-forge"
+    rm -rf "$prefix"
+    micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge "$@" >"$prefix.log" 2>&1 ||
+        fail "micromamba could not install $*: $(tail -n 1 "$prefix.log")"
+    echo "$*" >"$prefix/.stamp"
 }
 
 command -v micromamba >/dev/null || exit 0
 mkdir -p "$target"
-fetch_kubernetes
+fetch_conda "$target/conda" "${conda[@]}"
 fetch_debian "$target" trixie containerd busybox-static
 # Only Debian unstable has containerd 2. Its version changes without notice, so `make test` does not depend on it.
 [ "${EDGENODE_SOAK:-}" != 1 ] || fetch_debian "$target" sid containerd
+[ "${EDGENODE_SOAK:-}" != 1 ] || fetch_conda "$target/traefik" traefik=3.7.1

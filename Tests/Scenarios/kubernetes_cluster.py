@@ -100,9 +100,11 @@ class Worker(Host):
             kube-proxy --kubeconfig=kubeconfig --cluster-cidr=10.244.0.0/16 --proxy-mode=nftables --oom-score-adj=0
             --conntrack-max-per-core=0 --conntrack-tcp-timeout-close-wait=0 --conntrack-tcp-timeout-established=0""")
 
-    def start_containerd(self):
+    def start_containerd(self, debian=None):
+        """`debian` selects the containerd of another suite than the machine's."""
+        path = f"PATH={TOOLS}/{debian}/usr/bin:$PATH " if debian else ""
         config = self.distribution.config if self.distribution else "/etc/containerd/config.toml"
-        self.start("containerd", f"sh -c 'echo $$ >/run/containerd.pid; exec containerd --config={config}'")
+        self.start("containerd", f"{path}sh -c 'echo $$ >/run/containerd.pid; exec containerd --config={config}'")
         poll(lambda: self.attempt("ctr version").returncode == 0, "containerd serves")
 
     def stop_containerd(self):
@@ -136,6 +138,7 @@ def connect(host, interface, other):
 
 
 class Cluster:
+    api_options = ""
     controllers = "root-ca-cert-publisher,serviceaccount,ttl-after-finished"
 
     def __init__(self, cleanup):
@@ -194,7 +197,7 @@ class Cluster:
             --authorization-mode=RBAC --token-auth-file=tokens --tls-cert-file=server.crt --tls-private-key-file=server.key
             --service-account-issuer=https://kubernetes.default.svc.cluster.local --service-account-key-file=server.crt
             --service-account-signing-key-file=server.key --kubelet-preferred-address-types=InternalIP
-            --enable-priority-and-fairness=false --watch-cache=false""")
+            --enable-priority-and-fairness=false --watch-cache=false {self.api_options}""")
 
         def serves():
             with contextlib.suppress(OSError):

@@ -12,14 +12,30 @@ import re
 import threading
 import tomllib
 
-from kubernetes_cluster import CONTAINERD
+from kubernetes_cluster import CONTAINERD, PAUSE
+from kubernetes_hosts import TOOLS
 
 CRI_PLUGIN = "io.containerd.grpc.v1.cri"
 CRI = f'plugins."{CRI_PLUGIN}"'
 
+# The settings of CONTAINERD in the format of containerd 2, without config_path.
+CONTAINERD_2 = f"""
+disabled_plugins = ["io.containerd.internal.v1.opt"]
+
+[plugins."io.containerd.cri.v1.runtime"]
+disable_apparmor = true
+restrict_oom_score_adj = true
+cni.bin_dirs = ["{TOOLS}/conda/lib/cni"]
+
+[plugins."io.containerd.cri.v1.images".pinned_images]
+sandbox = "{PAUSE}"
+"""
+
 
 class Distribution:
     name = config = hosts = None
+    # The Debian suite whose containerd the distribution brings, if it is not the worker's own.
+    debian = None
 
     def __init__(self, worker, logins=None, private_cas=()):
         """`logins` maps registries to a user and a password. The registries in `private_cas` get the cluster's CA."""
@@ -37,7 +53,7 @@ class Distribution:
     def restart_agent(self):
         self.worker.stop_containerd()
         self.generate()
-        self.worker.start_containerd()
+        self.worker.start_containerd(self.debian)
 
     def mount(self):
         """Runs once after each boot."""
@@ -113,12 +129,16 @@ class K0s(Distribution):
         super().__init__(worker)
         self.minor = minor
 
+    @property
+    def debian(self):
+        return "trixie" if self.minor < 36 else "sid"
+
     @staticmethod
     def generated(minor, directory="/etc/k0s"):
         """The text of containerd.toml."""
         if minor < 36:
             return '# k0s_managed=true\nimports = ["/run/k0s/containerd-cri.toml"]\nversion = 2\n'
-        return f'# k0s_managed=true\nimports = ["{directory}/containerd.d/*.toml"]\nversion = 3\n'
+        return f'# k0s_managed=true\nimports = ["{directory}/containerd.d/*.toml"]\nversion = 3\n{CONTAINERD_2}'
 
     @staticmethod
     def requested_drop_in(message):
@@ -138,7 +158,12 @@ class K0s(Distribution):
             self.worker.write("/run/k0s/containerd-cri.toml", self.settings(old[-1]["registry"]["config_path"] if old else ""))
         elif old or any(file.get("version", 3) != 3 for file in files):
             raise AssertionError(f"k0s 1.{self.minor} does not start beside {self.applied}")
-        self.worker.write(self.config, self.generated(self.minor))
+        text = self.generated(self.minor)
+        if self.minor < 36:
+            # containerd imports the files without CRI settings, before the merged one.
+            others = [f"/etc/k0s/containerd.d/{name}" for name, file in zip(self.applied, files, strict=True) if CRI_PLUGIN not in file["plugins"]]
+            text = text.replace("imports = [", "imports = [" + "".join(f'"{path}", ' for path in others))
+        self.worker.write(self.config, text)
 
     def watch(self):
         """Follows the drop-in files in the background. Returns the function that stops this."""
@@ -146,8 +171,14 @@ class K0s(Distribution):
 
         def follow():
             while not is_stopped.wait(3):
-                if self.drop_ins() != self.applied:
-                    self.restart_agent()
+                if self.drop_ins() == self.applied:
+                    continue
+                self.worker.stop_containerd()
+                if self.minor < 36:
+                    self.generate()
+                else:
+                    self.applied = self.drop_ins()
+                self.worker.start_containerd(self.debian)
 
         thread = threading.Thread(target=follow)
         thread.start()

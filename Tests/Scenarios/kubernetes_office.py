@@ -67,12 +67,15 @@ class OfficeCluster(Cluster):
         self.internet.push(NODE_IMAGE, node_image())
         self.add_volume(self.workers[0])
         self.follow("Run a head office on Kubernetes")
-        status = {"status": {"loadBalancer": {"ingress": [{"ip": OFFICE_ADDRESS}]}}}
-        self.api("PATCH", f"/api/v1/namespaces/{NAMESPACE}/services/edgenode/status", status)
+        self.assign_address()
         self.run(f"ip route add {OFFICE_ADDRESS} via {self.workers[0].address}")
         self.follow("Connect CI")
         self.login = basic("ci", (self.directory / "ci.token").read_text())
         self.wait_until_served()
+
+    def assign_address(self):
+        status = {"status": {"loadBalancer": {"ingress": [{"ip": OFFICE_ADDRESS}]}}}
+        self.api("PATCH", f"/api/v1/namespaces/{NAMESPACE}/services/edgenode/status", status)
 
     def curl(self, arguments):
         """Verifies the head office with the CA that CI got at the installation."""

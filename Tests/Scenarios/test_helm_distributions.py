@@ -7,24 +7,15 @@ from kubernetes_cluster import CONTAINERD, is_ready, poll
 from kubernetes_distributions import RKE2, K0s, K3s, MicroK8s, Talos
 from kubernetes_images import application
 from kubernetes_release import NODE_IMAGE, ChartScenario, node_image
-from requirements import needs_kubelets
+from machines import recipe
+from requirements import needs_kubelets, needs_tools
 
 CORP = "registry.corp.example"
 BLOCK = "# BEGIN edgenode"
 
 
-@needs_kubelets
-class Distributions(ChartScenario):
-    """One machine takes each layout in turn, because a cluster is expensive to start."""
-
+class LayoutScenario(ChartScenario):
     pulls = 0
-
-    def test_each_layout(self):
-        self.start_cluster("trixie")
-        self.worker = self.workers[0]
-        for step in self.check_unusable_containerd, self.check_k3s, self.check_rke2, self.check_k0s, self.check_microk8s, self.check_talos:
-            print(step.__name__)
-            step()
 
     def registry_log(self):
         return (self.cluster.directory / "internet-registries.log").read_text()
@@ -56,6 +47,18 @@ class Distributions(ChartScenario):
         self.assert_no_restart()
         self.release.uninstall()
         self.assertEqual(layout.files(), files)
+
+
+@needs_kubelets
+class Distributions(LayoutScenario):
+    """One machine takes each layout in turn, because a cluster is expensive to start."""
+
+    def test_each_layout(self):
+        self.start_cluster("trixie")
+        self.worker = self.workers[0]
+        for step in self.check_unusable_containerd, self.check_k3s, self.check_rke2, self.check_microk8s, self.check_talos:
+            print(step.__name__)
+            step()
 
     def restart_containerd(self, config):
         self.worker.stop_containerd()
@@ -111,17 +114,6 @@ class Distributions(ChartScenario):
         self.assert_pulls_through_node(CORP)
         self.uninstall(rke2, files)
 
-    def check_k0s(self):
-        k0s = K0s(self.worker).install()
-        stop = k0s.watch()
-        try:
-            self.release.install(distribution="k0s")
-        finally:
-            stop()
-        self.assert_pulls_through_node("docker.io")
-        self.uninstall(k0s, {})
-        self.assertEqual(k0s.drop_ins(), {})
-
     def check_microk8s(self):
         microk8s = MicroK8s(self.worker).install()
         self.release.install(distribution="microk8s")
@@ -142,3 +134,51 @@ class Distributions(ChartScenario):
         self.assert_pulls_through_node("docker.io", CORP)
         self.assert_healthy()
         self.uninstall(talos, files)
+
+
+@needs_kubelets
+@needs_tools("kubernetes/sid/usr/bin/containerd")
+class K0sVersions(LayoutScenario):
+    """k0s 1.35 runs containerd 1.7, and k0s 1.36 runs containerd 2."""
+
+    def install_with_reported_lines(self, k0s, documented):
+        self.cluster.run(f"helm install edgenode {ROOT}/packaging/kubernetes/chart -n edgenode --set image={NODE_IMAGE},distribution=k0s")
+        poll(lambda: "three lines" in self.cluster.run("kubectl -n edgenode describe pods"), "an event has the lines")
+        path, text = K0s.requested_drop_in(self.cluster.run("kubectl -n edgenode describe pods"))
+        self.assertEqual(text, documented)
+        self.assertEqual(k0s.drop_ins(), {})
+        self.assertFalse(is_ready(self.release.pods()[self.worker.name]))
+        stop = k0s.watch()
+        try:
+            self.worker.write(path, text)
+            self.release.wait_for_rollout()
+        finally:
+            stop()
+        self.assert_pulls_through_node("docker.io")
+        self.assert_healthy()
+
+    def test_installation_and_upgrade(self):
+        self.start_cluster("trixie")
+        self.worker = self.workers[0]
+        self.internet.push(NODE_IMAGE, node_image())
+        new, old, conversion = (recipe("docs/kubernetes.md", "k0s", index) for index in range(3))
+        k0s = K0s(self.worker, 35).install()
+        self.install_with_reported_lines(k0s, old)
+
+        # The conversion comes first, so k0s 1.35 must run with the new format too.
+        self.worker.run(conversion.removeprefix("sudo "))
+        k0s.restart_agent()
+        self.release.wait_for("status", lambda output: "applies only from k0s 1.36 on" in output)
+        k0s.minor = 36
+        k0s.restart_agent()
+        self.wait_for_repair(k0s)
+        self.assert_pulls_through_node("docker.io")
+
+        # Release 0.5.0 deleted the file of this name.
+        self.worker.run("cd /etc/k0s/containerd.d; mv registry.toml edgenode.toml")
+        self.uninstall(k0s, {})
+        self.assertEqual(k0s.drop_ins(), {"edgenode.toml": new})
+
+        self.worker.run("rm /etc/k0s/containerd.d/edgenode.toml")
+        k0s.restart_agent()
+        self.install_with_reported_lines(k0s, new)
