@@ -51,12 +51,20 @@ def check_out(case, commit):
     return source
 
 
-def build_package(case, source=ROOT, program=PROGRAM):
-    """TEST_PACKAGE names a package to test instead of the current sources."""
+def is_portable(program):
+    """Whether a program needs only the libraries of every supported system, as a release build does."""
+    return subprocess.run([ROOT / "packaging/check-program.sh", program], capture_output=True, check=False).returncode == 0
+
+
+def build_package(case, source=ROOT, program=PROGRAM, kind="deb"):
+    """`kind` is deb, rpm or tar. TEST_PACKAGE names a package to test instead of the current sources."""
     if (source, program) == (ROOT, PROGRAM) and "TEST_PACKAGE" in os.environ:
-        return Path(os.environ["TEST_PACKAGE"])
+        package = Path(os.environ["TEST_PACKAGE"])
+        assert package.name.removesuffix(".gz").endswith(f".{kind}"), f"this test needs a {kind} file in TEST_PACKAGE"
+        return package
     folder = case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-"))
-    words = [source / "packaging/build-deb.sh", "--binary", program, "--output", folder, "--fast", "--local"]
+    words = [source / f"packaging/build-{kind}.sh", "--binary", program, "--output", folder, "--fast"]
+    words += [] if is_portable(program) else ["--local"]
     return Path(subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout.strip())
 
 
@@ -76,7 +84,7 @@ class Machine:
         if has_disk:
             self.disk = case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")) + "/disk"
             subprocess.run(["/usr/sbin/mkfs.ext4", "-q", "-Elazy_journal_init", self.disk, "8G"], check=True, stdout=subprocess.DEVNULL)
-        libraries = subprocess.run(["ldd", PROGRAM], capture_output=True, text=True, check=True).stdout
+        libraries = subprocess.run(["ldd", PROGRAM], capture_output=True, text=True, check=False).stdout
         self.variables = {
             "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
             "disk": self.disk,
@@ -146,7 +154,7 @@ class Machine:
     def run(self, script, stdin="", check=True):
         """Runs commands as root in /tmp without a terminal, and returns their output."""
         words = ["nsenter", "-t", self.pid, "-m", "-p", "-n", "-u", "-i", "bash", "-eo", "pipefail", "-c", f"cd /tmp\n{script}"]
-        variables = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive"}
+        variables = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive"}
         result = subprocess.run(words, env=variables, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False)
         assert not check or result.returncode == 0, f"{script}\n{result.stdout}"
         return result.stdout
