@@ -7,8 +7,11 @@ schemas="kubernetes-validate==1.37.0 grafana-foundation-sdk==1769699998!10.1.0 o
 conda="kubernetes-helm=4.1.3 kubernetes-server=1.34.3 etcd cosign=3.0.4 trivy=0.70.0 minio-server=2025.01.20 seaweedfs=4.18"
 old_cosign=cosign=2.5.0
 # Debian 12's govulncheck cannot read today's database.
-govulncheck=http://deb.debian.org/debian/pool/main/g/golang-golang-x-vuln/govulncheck_1.0.4-1_amd64.deb
-govulncheck_sha256=0c8be3ebcfecbac9f85f487d5523e3294b367c00c781a4d0b2163b06e6e79f3b
+govulncheck=http://deb.debian.org/debian/pool/main/g/golang-golang-x-vuln/govulncheck_1.0.4-1_$(dpkg --print-architecture).deb
+case $govulncheck in
+*_amd64.deb) govulncheck_sha256=0c8be3ebcfecbac9f85f487d5523e3294b367c00c781a4d0b2163b06e6e79f3b ;;
+*_arm64.deb) govulncheck_sha256=611be23660e57fb2e2cd344ca829df731d35d8a7d09ff41393efa6d8b86a28c2 ;;
+esac
 target=$cache/checkers
 wanted="$schemas $conda $old_cosign $govulncheck $(command -v micromamba || true)"
 is_current "$target" "$wanted" && exit
@@ -24,7 +27,7 @@ python3 -m pip install --quiet --only-binary :all: --target "$target/python" $sc
     >"$target/apt.log" 2>&1 || fail "apt-get could not download prometheus: $(tail -n 1 "$target/apt.log")"
 dpkg -x "$target"/packages/prometheus_*.deb "$target/packages/prometheus"
 mv "$target/packages/prometheus/usr/bin/promtool" "$target/bin/"
-if [ "$(dpkg --print-architecture)" = amd64 ]; then
+if [ -n "${govulncheck_sha256:-}" ]; then
     /usr/lib/apt/apt-helper -qq download-file "$govulncheck" "$target/packages/govulncheck.deb" "SHA256:$govulncheck_sha256" \
         >"$target/apt.log" 2>&1 || fail "apt could not download $govulncheck: $(tail -n 1 "$target/apt.log")"
     dpkg -x "$target/packages/govulncheck.deb" "$target/packages/govulncheck"

@@ -135,7 +135,7 @@ for release in $releases; do build_tree "$release"; done
 "$root/scripts/setup-containers.sh" "$cache/bin/$builder/images"
 [ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-proxies.sh"
 [ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-systemd-root.sh"
-[ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || [ ! -d /sys/fs/cgroup/memory ] || "$root/scripts/setup-kubernetes.sh"
+[ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-kubernetes.sh"
 [ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-builders.sh"
 [ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || fetch_debian "$cache/resolved" bookworm systemd-resolved libnss-resolve
 [ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-systemd-root.sh" trixie

@@ -1,6 +1,7 @@
 """The first and last steps of the client script, and go in container builds (docs/clients.md)."""
 
 import json
+import os
 import re
 import subprocess
 import tempfile
@@ -176,7 +177,7 @@ class RealClients(SiteScenario):
         self.assertEqual(self.shop.command("client-config", "go", "--form", "build-args").stdout.strip(), arguments)
         steps = f'ENV GOROOT=/go GOPATH=/tmp/go HOME=/tmp\nARG GOPROXY\nARG GONOSUMDB\nARG GOSUMDB\nRUN ["/go/go", "mod", "download", "{module}@v1.0.0"]\n'
         self.till.run(f"mkdir -p app/base/go app/base/tmp && cp {GO}/bin/go {GO}/VERSION app/base/go && cat >app/Dockerfile", f"FROM scratch\nCOPY base/ /\n{steps}")
-        libraries = f"{CLIENTS}/usr/lib/x86_64-linux-gnu:{CLIENTS}/lib/x86_64-linux-gnu"
+        libraries = ":".join(f"{CLIENTS}/{top}/{os.uname().machine}-linux-gnu" for top in ("usr/lib", "lib"))
         self.till.run(f"echo {libraries} | tr : '\\n' >/etc/ld.so.conf.d/zz.conf && ldconfig")
         build = f"{CLIENTS}/usr/bin/buildah --storage-driver vfs bud --isolation chroot"
         self.till.run(f"{build} {arguments} app")

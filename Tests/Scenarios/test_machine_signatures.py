@@ -10,7 +10,7 @@ from signing import SigningRegistry, client, sign
 from test_machine_clients import DROP_IN, RootScenario
 from upstreams import Image
 
-LIBRARIES = ":".join(f"{ROOT}/.cache/clients/{top}/x86_64-linux-gnu" for top in ("usr/lib", "lib"))
+LIBRARIES = ":".join(f"{ROOT}/.cache/clients/{top}/{os.uname().machine}-linux-gnu" for top in ("usr/lib", "lib"))
 
 
 @needs_root
