@@ -90,7 +90,7 @@ multiarch-image: ## Build one image for amd64 and arm64, from the archives in di
 push-image: ## Push the multi-architecture image with skopeo (repository=REGISTRY/NAME)
 	@packaging/release.sh push-image '$(repository)' $(options)
 
-checksums: ## Write dist/SHA256SUMS for the files in dist/
+checksums: ## Write dist/SHA256SUMS for the packages, images and chart in dist/
 	@packaging/release.sh checksums
 
 check-tag: ## Verify that a Git tag matches the version in the sources (tag=v1.2.3)

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Makes ready, below .cache, the container clients and the registry that the benchmarks and the tests run, and the images that
 # they pull. The packages are unpacked there and not installed: no service of this machine is added, replaced or
-# started. Called by setup-tests.sh with the command that makes images.
+# started. Called by setup-tests.sh with the command that makes images; without it, no images are made.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-images=$1
+images=${1:-}
 catalog=$root/Tests/Upstream/images.txt
 # The last line is the libraries that a small system lacks.
 programs="docker.io containerd runc podman conmon buildah skopeo docker-registry
@@ -81,4 +81,4 @@ share_blobs() {
 }
 
 fetch_clients
-make_images
+[ -z "$images" ] || make_images

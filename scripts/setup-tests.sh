@@ -2,7 +2,8 @@
 # Makes ready what the benchmarks and the tests with real clients use, below .cache: real Go releases, real module sources,
 # the stand-in upstream and the module trees it serves, real container clients and the images that they pull.
 # Everything is kept; a second run does nothing. With the word "packages" it only installs the Debian packages,
-# and with "demo" it prepares only the clients and sample content that the benchmarks use.
+# with "demo" it prepares only the clients and sample content that the benchmarks use, and with "release" only what
+# packaging/release/test.sh needs.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 releases="1.26.6 1.27.3"
@@ -118,19 +119,24 @@ need_packages "the tests and benchmarks" curl golang-go openssl pigz python3 zst
 if [ "$(id -u)" = 0 ]; then
     need_packages "the tests and benchmarks" iproute2
     [ "${1:-}" = demo ] ||
-        need_packages "the tests of packages, clusters and the status page" binutils chromium debootstrap dpkg-dev e2fsprogs ethtool gcc nftables
+        need_packages "the tests of packages, clusters and the status page" binutils chromium debootstrap dpkg-dev e2fsprogs ethtool gcc nftables rpm
 fi
 python3 -m pip --version >/dev/null 2>&1 || need_packages "the tests and benchmarks" python3-pip
 [ "${1:-}" != packages ] || exit 0
 
 mkdir -p "$cache"
+if [ "${1:-}" = release ]; then
+    "$root/scripts/setup-containers.sh"
+    "$root/scripts/setup-systemd-root.sh"
+    exec "$root/scripts/setup-systemd-root.sh" trixie
+fi
 for release in $releases; do fetch_release "$release"; done
 fetch_sources
 take_reference
 build_tools "$builder" upstream modtree sumcheck tether images relay
 build_tools 1.26.6 modtree
 for release in $releases; do build_tree "$release"; done
-[ "${1:-}" = demo ] || { build_toolchain; "$root/scripts/setup-checkers.sh"; "$root/scripts/setup-glewlwyd.sh"; }
+[ "${1:-}" = demo ] || { build_toolchain; "$root/scripts/setup-checkers.sh"; "$root/scripts/setup-glewlwyd.sh"; "$root/scripts/setup-release-tools.sh"; }
 [ "${1:-}" = demo ] || "$root/scripts/setup-demo.sh"
 "$root/scripts/setup-containers.sh" "$cache/bin/$builder/images"
 [ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-proxies.sh"
@@ -141,3 +147,6 @@ for release in $releases; do build_tree "$release"; done
 [ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-systemd-root.sh" trixie
 [ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-compose.sh"
 [ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-cloud-root.sh"
+[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || [ "$(uname -m)" != x86_64 ] || "$root/packaging/arm64/setup.sh" sysroot
+[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/packaging/ci-root.sh" >/dev/null
+[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-build-root.sh"

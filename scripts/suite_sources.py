@@ -13,7 +13,7 @@ SCENARIOS = str(ROOT / "Tests/Scenarios")
 # Only the scenarios get these paths of other builds, because a node refuses unknown EDGENODE_* variables.
 OTHER_BUILDS = ("EDGENODE_LATEST", "EDGENODE_PREVIOUS", "EDGENODE_OLDER", "EDGENODE_LEGACY", "EDGENODE_ARM64")
 # A Debian package, and the prefix of a `make install`, to test instead of those that the scenarios make.
-INSTALLATIONS = ("TEST_PACKAGE", "TEST_PREFIX")
+INSTALLATIONS = ("TEST_IMAGE", "TEST_PACKAGE", "TEST_PREFIX", "TEST_RELEASE_PROGRAM")
 
 
 def output_lines(command: list[str], environment: dict[str, str]) -> list[str]:

@@ -24,31 +24,33 @@ jobs:
   test:
     name: Test (${{ matrix.arch }})
     if: github.event_name == 'push' || github.event_name == 'pull_request'
-    strategy:
+    strategy: &architectures
       fail-fast: false
       matrix:
         include:
           - { arch: amd64, runner: ubuntu-24.04 }
           - { arch: arm64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 90
-    container:
+    # The runners of a private repository have two cores, on which a build alone takes about an hour.
+    timeout-minutes: 240
+    container: &container
       # The tests download Debian 12 packages, create network namespaces and mount file systems.
       image: swift:6.3.1-bookworm
       options: --privileged --init
     steps:
-      - name: Prepare the container
-        run: |
-          apt-get update
-          apt-get install -y --no-install-recommends bzip2 make zstd
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - &checkout
+        uses: actions/checkout@v4
         with:
+          # The version depends on the history, and some tests run earlier releases.
+          fetch-depth: 0
           persist-credentials: false
-      # Installs helm and actionlint for the make targets.
+      - run: .github/prepare-container.sh
+      # The make targets use it to install helm, cosign, actionlint and others. conda-forge has fewer programs for arm64.
       - uses: mamba-org/setup-micromamba@v2
-        with:
+        if: matrix.arch == 'amd64'
+        with: &micromamba
           init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
       - uses: actions/cache@v4
         with:
           path: |
@@ -59,30 +61,21 @@ jobs:
             Fuzz/Package.resolved
           key: test-${{ matrix.arch }}-${{ hashFiles('.github/workflows/ci.yml', 'Package.swift', 'Fuzz/Package.swift', 'scripts/setup*.sh', 'scripts/swift-build.sh') }}
       - run: make lint
-      - run: make test
+        if: matrix.arch == 'amd64'
+      # With CI=true, an unexpected skip fails the job. On arm64, the tests that need micromamba are skipped.
+      - run: CI=${{ matrix.arch == 'amd64' }} make test
 
   soak:
     name: Soak
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 360
-    container:
-      image: swift:6.3.1-bookworm
-      options: --privileged --init
+    container: *container
     steps:
-      - name: Prepare the container
-        run: |
-          apt-get update
-          apt-get install -y --no-install-recommends bzip2 make zstd
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
-        with:
-          # Some tests run earlier releases.
-          fetch-depth: 0
-          persist-credentials: false
+      - *checkout
+      - run: .github/prepare-container.sh
       - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
+        with: *micromamba
       - uses: actions/cache/restore@v4
         with:
           path: &soak-state |
@@ -108,66 +101,59 @@ jobs:
   package:
     name: Package (${{ matrix.arch }})
     if: github.event_name == 'push' && github.ref_type == 'tag'
-    strategy:
-      matrix:
-        include:
-          - { arch: amd64, runner: ubuntu-24.04 }
-          - { arch: arm64, runner: ubuntu-24.04-arm }
+    strategy: *architectures
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 60
-    container: swift:6.3.1-bookworm
+    timeout-minutes: 240
+    container: *container
     steps:
-      - name: Prepare the container
-        run: |
-          apt-get update
-          apt-get install -y --no-install-recommends make
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
-        with:
-          # The version contains the number of commits.
-          fetch-depth: 0
-          persist-credentials: false
-      - run: make check-tag tag="$GITHUB_REF_NAME"
-      - run: make deb
-      - run: make image
+      - *checkout
+      - run: .github/prepare-container.sh
+      - run: packaging/release/build.sh "$GITHUB_REF_NAME"
+      - run: packaging/release/test.sh "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
         with:
-          name: dist-${{ matrix.arch }}
-          path: dist/
+          name: release-${{ matrix.arch }}
+          path: dist/release/
           if-no-files-found: error
+          compression-level: 0
+          overwrite: true
 
   publish:
     name: Publish
     needs: [test, package]
-    # This runner has gh, helm and skopeo.
+    # This runner has gh and skopeo.
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 60
     permissions:
       contents: write
+      # Keyless signatures name this workflow and the tag.
+      id-token: write
       packages: write
     env:
       REGISTRY: ${{ vars.REGISTRY || 'ghcr.io' }}
     steps:
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0
-          persist-credentials: false
+      - *checkout
       - uses: actions/download-artifact@v4
         with:
-          pattern: dist-*
-          path: dist
+          pattern: release-*
+          path: dist/release
           merge-multiple: true
-      - run: make multiarch-image
-      - run: make chart repository="$REGISTRY/$GITHUB_REPOSITORY"
-      - run: make checksums
-      - name: Log in to the registry
+      # These are the versions in scripts/setup-checkers.sh, with which the scripts are tested.
+      - uses: sigstore/cosign-installer@v4.0.0
+        with:
+          cosign-release: v3.0.4
+      - uses: azure/setup-helm@v4
+        with:
+          version: v4.1.3
+      - run: packaging/release/publish.sh "$GITHUB_REF_NAME" "$REGISTRY/$GITHUB_REPOSITORY"
         env:
           REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
           # The workflow's token is sent only to GitHub's own registry.
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD || (env.REGISTRY == 'ghcr.io' && github.token) || '' }}
-        run: skopeo login --username "$REGISTRY_USER" --password-stdin "$REGISTRY" <<<"$REGISTRY_PASSWORD"
-      - run: make push-image repository="$REGISTRY/$GITHUB_REPOSITORY"
-      - name: Create the release
+          COSIGN_KEY: ${{ secrets.COSIGN_PRIVATE_KEY && 'env://COSIGN_PRIVATE_KEY' || '' }}
+          COSIGN_PRIVATE_KEY: ${{ secrets.COSIGN_PRIVATE_KEY }}
+          COSIGN_PASSWORD: ${{ secrets.COSIGN_PASSWORD }}
+      - run: packaging/release/upload.sh "$GITHUB_REF_NAME"
         env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes dist/*.deb dist/*.tar dist/*.tgz dist/SHA256SUMS
+          GH_REPO: ${{ github.repository }}

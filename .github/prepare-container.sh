@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# Prepares the Swift container of a job, after the checkout. The make targets install everything else.
+set -euo pipefail
+
+apt-get update
+# The actions need bzip2 and zstd.
+apt-get install -y --no-install-recommends bzip2 make zstd
+git config --global --add safe.directory "$GITHUB_WORKSPACE"
