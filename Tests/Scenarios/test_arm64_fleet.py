@@ -6,14 +6,9 @@ import test_layer_deltas
 from emulation import TwoArchitectures, needs_arm64
 from harness import Node, wait_until
 from layer_updates import UpdateScenario, build, changed, layers, program
+from other_programs import DeltasBetweenPrograms
 from sites import SiteScenario
-from test_layer_deltas import command
 from upstreams import INDEX, Image, Index, descriptor, digest_of
-
-GZIP = {"zlib": {}, "GNU gzip": {"compress": command("gzip", "-n")}}
-# libzstd's match finder for the levels 5 to 12 has separate code for SSE2 and NEON. The node's own predictors
-# reproduce the levels above 9.
-ZSTD = {f"zstd {level}": {"compress": command("zstd", "-q", f"-{level}"), "kind": "+zstd"} for level in (1, 3, 7, 9, 12)}
 
 
 class Release(Index):
@@ -33,24 +28,7 @@ class Release(Index):
 
 
 @needs_arm64
-class Deltas(TwoArchitectures, UpdateScenario):
-    def check(self, sender: str, receiver: str) -> None:
-        source, self.programs = self.registry(), [sender, receiver]
-        shop, _ = self.site(self.node(self.upstream(source)), '[bandwidth]\nrate = "1 Gbit/s"\n')
-        for number, (name, options) in enumerate((GZIP | ZSTD).items(), 1):
-            with self.subTest(name):
-                data, repository = program(1_500_000, number), f"app{number}"
-                old, new = build(data, 1, **options), build(changed(data), 2, **options)
-                source.add(repository, "v1", old)
-                source.add(repository, "v2", new)
-                self.pull(shop, "v1", old, repository=f"registry.test/{repository}")
-                before = layers(shop)
-                self.pull(shop, "v2", new, repository=f"registry.test/{repository}")
-                after = layers(shop)
-                self.assertEqual((after["deltas"] - before["deltas"], after["whole"]), (1, before["whole"]), shop.log)
-                share = (after["delta_bytes"] - before["delta_bytes"]) / len(new.layer)
-                self.assertLess(share, 0.15 if name == "zstd 12" else 0.01)
-
+class Deltas(TwoArchitectures, DeltasBetweenPrograms):
     def test_from_amd64_to_arm64(self) -> None:
         self.check(self.amd64, self.arm64)
 
