@@ -47,7 +47,7 @@ digest_of() { echo "sha256:$(sha256sum <"$1" | cut -d ' ' -f 1)"; }
 fetch_manifest() {
     skopeo inspect --raw --retry-times 2 "docker://$1" >"$work/manifest" 2>"$work/error" && return
     # Some registries deny access to a repository until the first push has created it.
-    grep -qiE 'manifest unknown|name unknown|not found|denied|forbidden' "$work/error" ||
+    grep -qiE 'reading manifest .*(manifest unknown|name unknown|: not found|denied:|: denied)|token.*403' "$work/error" ||
         fail "Cannot tell whether $1 exists: $(tail -n 1 "$work/error")" \
             "Check the registry's address, and log in with docker login, or with REGISTRY_USER and REGISTRY_PASSWORD."
     return 1
