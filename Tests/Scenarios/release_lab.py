@@ -82,7 +82,12 @@ class ReleaseLab(unittest.TestCase):
     def tag_copy(self, *paths):
         """Commits these paths of the checkout with the version RELEASE, and tags the commit."""
         self.clone.mkdir()
-        self.shell(f"tar -cC '{ROOT}' --exclude __pycache__ .gitignore Sources/Base/CVersion packaging scripts {' '.join(paths)} | tar -x", self.clone)
+        for path in {".gitignore", "Sources/Base/CVersion", "packaging", "scripts", *paths}:
+            (self.clone / path).parent.mkdir(parents=True, exist_ok=True)
+            if (ROOT / path).is_dir():
+                shutil.copytree(ROOT / path, self.clone / path, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"), dirs_exist_ok=True)
+            else:
+                shutil.copy(ROOT / path, self.clone / path)
         pins = [{"identity": name, "location": f"https://github.com/apple/{name}.git", "state": {"version": version}} for name, version in PINS]
         (self.clone / "Package.resolved").write_text(json.dumps({"pins": pins}))
         # With a link for each directory, a script that finds one outdated removes only the link.

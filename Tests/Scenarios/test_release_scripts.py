@@ -153,7 +153,7 @@ class FromTag(ReleaseLab):
     def setUp(self):
         super().setUp()
         self.program = os.environ.get("TEST_RELEASE_PROGRAM")
-        self.tag_copy("Sources docs examples Tests/README.md Tests/Scenarios cluster.example.toml", *(page.name for page in ROOT.glob("*.md")))
+        self.tag_copy("Sources", "docs", "examples", "Tests/README.md", "Tests/Scenarios", "cluster.example.toml", *(page.name for page in ROOT.glob("*.md")))
         # The tests' PATH has no toolchain, and the tools of the CI image cannot be downloaded here.
         self.write_script(self.folder / "bin/swift", "echo Swift version 6.3.1")
         self.write_script(self.clone / "stand-in/usr/bin/helm", "")
