@@ -150,3 +150,4 @@ for release in $releases; do build_tree "$release"; done
 [ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || [ "$(uname -m)" != x86_64 ] || "$root/packaging/arm64/setup.sh" sysroot
 [ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/packaging/ci-root.sh" >/dev/null
 [ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-build-root.sh"
+[ "${EDGENODE_SOAK:-}" != 1 ] || "$root/scripts/setup-system-libraries.sh"
