@@ -19,7 +19,17 @@ from harness import PROGRAM, wait_until
 from machines import Machine, build_package, check_out, is_portable
 from networks import Network, ShopNetwork
 from requirements import LATEST, needs_latest, needs_root, needs_tools
-from upgrades import CRASHING, REAL, Packages, create_key, install, installed_version, opt_in, roll_out, wait_for_upgrade
+from upgrades import (
+    CRASHING,
+    REAL,
+    Packages,
+    create_key,
+    install,
+    installed_version,
+    opt_in,
+    roll_out,
+    wait_for_upgrade,
+)
 
 GIVEN = os.environ.get("TEST_PACKAGE")
 KINDS = [GIVEN.removesuffix(".gz").rpartition(".")[2]] if GIVEN else ["deb", "rpm", "tar"]
@@ -168,6 +178,7 @@ class Formats(unittest.TestCase):
             self.assertEqual(installed_version(self.node), "99.0")
         else:
             self.assertRegex(result, "(?s)a rollout can upgrade only the Debian package.*by hand.*exit 1$")
+            self.assertIn("only the Debian package", self.office.run("edgenode rollout status edgenode", check=False))
             self.assertIn("only the Debian package", self.node.run("journalctl -u edgenode-run@edgenode"))
             self.assertEqual(self.node.run(PROCESS), process)
 
@@ -190,8 +201,13 @@ class Formats(unittest.TestCase):
         node, archive = self.node, self.newer["tar"]
         with self.assertRaisesRegex(AssertionError, "(?s)installed as a package.*apt remove edgenode"):
             self.install(node, "tar", archive)
-        self.assertEqual(node.run("find /usr/local -name '*edgenode*'"), "")
         node.run(REMOVE["deb"])
+        node.put("archive.tar.gz", archive.read_bytes())
+        node.run("mkdir archive old && tar -xf archive.tar.gz --strip-components 1 -C archive")
+        node.run("install /dev/stdin old/systemctl", "#!/bin/sh\necho systemd 239\n")
+        self.assertIn("needs systemd 247 or later", node.run("PATH=/tmp/old:$PATH archive/install.sh", check=False))
+        self.assertIn("Run this with sudo", node.run("sudo -u nobody archive/install.sh", check=False))
+        self.assertEqual(node.run("find /usr/local -name '*edgenode*'"), "")
         self.install(node, "tar", archive)
         node.run("edgenode clients configure")
         self.assertIn("/usr/local takes precedence", self.install(node, "deb", self.packages["deb"]))
