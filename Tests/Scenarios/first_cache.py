@@ -8,8 +8,11 @@ from tutorials import Tutorial
 
 HUB, HUB_ADDRESS = "registry-1.docker.io", "203.0.113.1"
 WITHOUT_SERVICE = {
-    "sudo systemctl start edgenode": "edgenode run >log 2>&1 & echo $! >pid; curl -fsS --retry 6 --retry-connrefused http://127.0.0.1:4890/readyz",
-    "sudo systemctl stop edgenode": "kill $(cat pid)",
+    "sudo edgenode clients configure": """
+        edgenode run >log 2>&1 & echo $! >pid; curl -fsS --retry 6 --retry-connrefused http://127.0.0.1:4890/readyz
+        curl -fsS http://127.0.0.1:4890/client-config | sudo sh; sudo systemctl reload docker""",
+    "sudo edgenode clients restore": "curl -fsS http://127.0.0.1:4890/client-config/uninstall | sudo sh",
+    "sudo systemctl disable --now edgenode": "kill $(cat pid)",
     "sudo edgenode": "edgenode",
 }
 
@@ -33,8 +36,8 @@ def start_docker_hub(machine):
         done""")
 
 
-def follow_first_cache(case, machine, has_service=True):
-    """edgenode must be installed on the machine."""
+def follow_first_cache(case, machine, package=None, has_service=True):
+    """Without a package, edgenode must be installed on the machine."""
     start_docker_hub(machine)
     machine.run("useradd -m -s /bin/bash reader; echo 'reader ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/reader")
     tutorial, settings = Tutorial("first-cache"), machine.run("cat /etc/docker/daemon.json")
@@ -45,8 +48,11 @@ def follow_first_cache(case, machine, has_service=True):
                 commands = commands.replace(command, replacement)
         return machine.run("su -l reader -c " + shlex.quote(f"set -eo pipefail\n{commands}"))
 
-    for heading in "Start the node", "Point docker at the node":
-        tutorial.run_step(shell, heading)
+    if package:
+        machine.put(package.name, package.read_bytes())
+        machine.run("mv edgenode_*.deb /home/reader")
+    tutorial.run_step(shell if package else lambda _: "", "Install the package")
+    tutorial.run(shell, "Start the node and point docker at it", 0, None if has_service else {"checked: docker pulls docker.io from the node": ""})
     tutorial.run(shell, "Pull an image", 0)
     # A pull does not wait for the node's disk, and `ls` shows the image as incomplete until the disk has it.
     wait_until(lambda: "\nedgenode_ingests_in_flight 0" in machine.run("curl -fsS http://127.0.0.1:4890/metrics"), "the image is stored")
@@ -57,5 +63,7 @@ def follow_first_cache(case, machine, has_service=True):
     tutorial.run_step(shell, "Clean up")
     tutorial.assert_finished()
     case.assertEqual(machine.run("cat /etc/docker/daemon.json"), settings)
-    case.assertNotIn("4890", machine.run("docker info && docker pull alpine:3 >/dev/null").partition("Registry Mirrors")[2])
+    case.assertNotIn("127.0.0.1:489", machine.run("docker info && docker pull alpine:3 >/dev/null").partition("Registry Mirrors")[2])
+    if package:
+        machine.run("mv /home/reader/edgenode_*.deb .")
     machine.run(f"systemctl stop hub docker; ip address delete {HUB_ADDRESS}/32 dev lo")

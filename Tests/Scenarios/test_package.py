@@ -26,9 +26,8 @@ class Installed(unittest.TestCase):
 
 class FirstPush(Installed):
     def test_first_tutorial_then_setup_push_and_restore(self):
-        edge, client = self.machine("edge", build_package(self)), Machine(self, "client")
-        edge.run("sudo apt install -y ./edgenode_*.deb")
-        follow_first_cache(self, edge)
+        edge, client = Machine(self, "edge"), Machine(self, "client")
+        follow_first_cache(self, edge, build_package(self))
         edge.connect(client)
         commands = recipe("docs/sites.md", "Set up a head office")
         self.assertEqual(len(commands.splitlines()), 2)
@@ -61,9 +60,10 @@ class FirstPush(Installed):
 
 class MakeInstall(Installed):
     def make_install(self, machine):
-        """Installs from a copy of the checkout whose build step yields the binary under test, and deletes the copy."""
-        files = "Makefile *.md *.toml Sources Tests/README.md docs examples packaging scripts"
-        machine.put("checkout.tar", subprocess.check_output(f"tar -c {files} -C /usr/bin make", shell=True, cwd=ROOT))
+        """Installs from a clone of the last commit, whose build step yields the binary under test, and deletes the clone."""
+        folder = self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-"))
+        subprocess.run(["git", "clone", "--quiet", "--depth=1", ROOT.as_uri(), folder], check=True)
+        machine.put("checkout.tar", subprocess.check_output(["tar", "-cC", folder, "--exclude=./.git", ".", "-C", "/usr/bin", "make"]))
         machine.put("program", Path(PROGRAM).read_bytes())
         machine.run("""
             chmod +x program; mkdir checkout; tar -xf checkout.tar -C checkout
