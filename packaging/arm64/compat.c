@@ -1,5 +1,5 @@
-// The functions that Debian sid's static Swift libraries need and that Debian 12 (glibc 2.36, libstdc++ 12) lacks.
-// If a later version of those libraries needs another one, linking fails with its name.
+// The functions that Debian sid's static Swift libraries need and that ../system-libraries.txt does not permit.
+// If a later version of those libraries needs another one, linking or check-program.sh fails with its name.
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,8 +33,14 @@ size_t strlcat(char *target, const char *source, size_t capacity) {
     return used + strlcpy(target + used, source, capacity - used);
 }
 
+// std::__glibcxx_assert_fail reports a failed assertion in the C++ standard headers.
+void _ZSt21__glibcxx_assert_failPKciS0_S0_(const char *file, int line, const char *function, const char *condition) {
+    if (file && function && condition) fprintf(stderr, "%s:%d: %s: assertion failed: %s\n", file, line, function, condition);
+    abort();
+}
+
 // std::ios_base_library_init is never called: <iostream> refers to it to demand a libstdc++ that initializes the
-// standard streams itself. With version 12, the program does that by constructing a std::ios_base::Init.
+// standard streams itself. With versions before 13, the program does that by constructing a std::ios_base::Init.
 void _ZSt21ios_base_library_initv(void) {}
 void _ZNSt8ios_base4InitC1Ev(void *object);
 
