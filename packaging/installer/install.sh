@@ -6,8 +6,8 @@ export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
 
 usage='Usage: install.sh [--prefix DIRECTORY]
 
-Installs or upgrades edgenode and its systemd service in /usr/local. With another
-prefix, it installs only the program and its manual, and does not need root.
+Installs or upgrades edgenode and its systemd service in /usr/local. Without systemd,
+or with another prefix, it installs only the program and its manual.
 To remove edgenode, run lib/edgenode/uninstall under the prefix.'
 
 # fail PROBLEM REMEDY...
@@ -131,18 +131,24 @@ check_architecture
 check_libraries
 prefix=$(realpath -ms -- "$prefix")
 [ "$(realpath -m -- "$prefix")" != "$source" ] || fail "The archive was unpacked in $prefix itself." "Unpack it in another directory."
-case $prefix in /usr | /usr/local) has_service=yes ;; *) has_service='' ;; esac
 [ "$prefix" != / ] || fail "The prefix cannot be /." "Leave out --prefix to install in /usr/local."
-if [ "$has_service" ]; then
+has_service='' reason="systemd does not look for services there"
+if [ "$prefix" = /usr ] || [ "$prefix" = /usr/local ]; then
     check_other_installation
-    check_systemd
+    if command -v systemctl >/dev/null; then
+        check_systemd
+        has_service=yes
+    else
+        reason="this system has no systemd"
+    fi
 fi
 files=$(list_files)
 { mkdir -p "$prefix" && cd "$prefix"; } || fail "Cannot create $prefix." "Run this with sudo, or choose another prefix."
 
 trap discard_copies EXIT
 trap 'exit 1' HUP INT TERM
-copy_files || fail "Cannot write to $prefix." "Make sure that it is writable and has $(du -sm "$source" | cut -f 1) MiB of free space."
+copy_files || fail "Cannot write to $prefix." \
+    "It needs $(du -sm "$source" | cut -f 1) MiB of free space. If permission was denied, run this with sudo."
 previous=$(bin/edgenode version 2>/dev/null | cut -d ' ' -f 2)
 [ ! -x lib/edgenode/maintain ] || lib/edgenode/maintain before-upgrade
 replace_files
@@ -150,7 +156,7 @@ replace_files
 
 echo "$version is installed in $prefix. To remove it, run: $prefix/lib/edgenode/uninstall"
 if [ -z "$has_service" ]; then
-    echo "This installation has no service. To start a node, run: $prefix/bin/edgenode run"
+    echo "This installation has no service, because $reason. To start a node, run: $prefix/bin/edgenode run"
 elif [ -z "$previous" ]; then
     echo "To upgrade it, install the new version in the same way. A rollout can upgrade only the Debian package."
     echo "To start the node and let this machine's clients use it, run: sudo $prefix/bin/edgenode clients configure"
