@@ -16,21 +16,19 @@ package struct RolloutRequest<Argument: Sendable>: Sendable {
         self.expectedRevision = expectedRevision
     }
 
-    /// Checks the precondition before `argument` reads the body.
-    fileprivate init(_ request: IncomingRequest, argument: () async throws -> Argument) async throws {
-        var expected: Int?
-        if let text = request.query.values("if-revision").first {
-            guard let number = Int(text), number >= 0 else {
-                throw CommandFailure(.usage, "if-revision must be a revision's number or 0")
-            }
-            expected = number
-        }
-        self.init(request.name, try await argument(), ifRevision: expected)
-    }
-
     fileprivate func outgoing(query: [(String, String?)] = [], body: [UInt8]? = nil) -> OutgoingRequest {
         OutgoingRequest(
             name: name, query: query + [("if-revision", expectedRevision?.description)], body: body)
+    }
+}
+
+extension IncomingRequest {
+    fileprivate func expectedRevision() throws -> Int? {
+        guard let text = query.values("if-revision").first else { return nil }
+        guard let number = Int(text), number >= 0 else {
+            throw CommandFailure(.usage, "if-revision must be a revision's number or 0")
+        }
+        return number
     }
 }
 
@@ -40,14 +38,18 @@ extension RequestFormat where Input == RolloutRequest<RolloutDraft> {
             uploadLimit: SignedRollout.byteLimit,
             encode: { $0.outgoing(body: try JSONStyle.snakeCase.encode($0.argument)) },
             decode: { request in
-                try await Input(request) { try RolloutDraft(parsing: await request.body()) }
+                let expected = try request.expectedRevision()
+                let draft = try RolloutDraft(parsing: await request.body())
+                return Input(request.name, draft, ifRevision: expected)
             })
     }
 }
 
 extension RequestFormat where Input == RolloutRequest<Void> {
     static var rollout: Self {
-        Self(encode: { $0.outgoing() }, decode: { request in try await Input(request) {} })
+        Self(
+            encode: { $0.outgoing() },
+            decode: { request in Input(request.name, (), ifRevision: try request.expectedRevision()) })
     }
 }
 
@@ -57,7 +59,8 @@ extension RequestFormat where Input == RolloutRequest<Int?> {
         Self(
             encode: { $0.outgoing(query: [("revision", $0.argument?.description)]) },
             decode: { request in
-                try await Input(request) { request.query.values("revision").first.map { Int($0) ?? 0 } }
+                let number = request.query.values("revision").first.map { Int($0) ?? 0 }
+                return Input(request.name, number, ifRevision: try request.expectedRevision())
             })
     }
 }
