@@ -98,6 +98,19 @@ jobs:
           path: *soak-state
           key: soak-${{ github.run_id }}-${{ github.run_attempt }}
 
+  # The tests use the debug build, so a tag would otherwise be the first to find that the optimized one fails.
+  build:
+    name: Release build (${{ matrix.arch }})
+    if: github.event_name == 'push' && github.ref_type == 'branch'
+    strategy: *architectures
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 240
+    container: *container
+    steps:
+      - *checkout
+      - run: .github/prepare-container.sh
+      - run: make packages options=--fast
+
   package:
     name: Package (${{ matrix.arch }})
     if: github.event_name == 'push' && github.ref_type == 'tag'
