@@ -113,7 +113,7 @@ class Host:
     def write(self, path, text):
         self.run(f"install -D -m 644 /dev/stdin {path}", text)
 
-    def request(self, port, method, path, body=None, headers=None, address=None):
+    def request(self, port, method, path, body=None, headers=None, address=None, server_name=None):
         """Sends an HTTPS request to a server on this host, without verifying its certificate."""
         address = address or self.address
 
@@ -128,7 +128,7 @@ class Host:
         connection = http.client.HTTPConnection(address, port)
         # setns affects only the calling thread.
         with ThreadPoolExecutor(1) as thread:
-            connection.sock = context.wrap_socket(thread.submit(connect).result())
+            connection.sock = context.wrap_socket(thread.submit(connect).result(), server_hostname=server_name)
         try:
             connection.request(method, path, body, headers or {})
             response = connection.getresponse()

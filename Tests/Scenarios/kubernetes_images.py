@@ -91,7 +91,7 @@ class Internet(Host):
 
         def send(method, path, body, media_type):
             headers = {"Authorization": login or basic(USER, PASSWORD), "Content-Type": media_type}
-            return self.request(port, method, path, body, headers, ADDRESSES[registry])
+            return self.request(port, method, path, body, headers, ADDRESSES[registry], registry)
 
         index = AttestedImage(image.config, image.layers)
         index.push(send, repository, tag)

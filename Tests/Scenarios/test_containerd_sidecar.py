@@ -133,12 +133,16 @@ class Sidecar(Machine):
         (self.etc / "config.toml").unlink(missing_ok=True)
         self.write("../containerd.toml", K0s.generated(minor, self.etc))
 
-    def add_reported_lines(self):
+    def add_reported_lines(self, age):
+        """The new file is `age` seconds old, and containerd.toml is older."""
         self.wait_for_report("three lines")
         path, text = K0s.requested_drop_in(self.probe())
         self.assertFalse(list(self.etc.glob("containerd.d/*.toml")))
-        Path(path).write_text(text)
-        return Path(path)
+        staged = Path(path + ".new")
+        staged.write_text(text)
+        os.utime(self.etc / "containerd.toml", (time.time() - age - 60,) * 2)
+        os.utime(staged, (time.time() - age,) * 2)
+        return staged.rename(path)
 
     def test_k0s_135_is_ready_when_it_has_applied_the_reported_lines(self):
         self.start_k0s(35)
@@ -146,10 +150,8 @@ class Sidecar(Machine):
         self.start()
         self.wait_for_report("move registry.mirrors")
         legacy.unlink()
-        drop_in = self.add_reported_lines()
+        drop_in = self.add_reported_lines(age=30)
         self.assertEqual(tomllib.loads(drop_in.read_text()), tomllib.loads(f"version = 2\n{V2}{self.setting}"))
-        for age, path in (60, self.etc / "containerd.toml"), (30, drop_in):
-            os.utime(path, (time.time() - age,) * 2)
         self.wait_for_report("k0s has not applied")
         self.assertIsNotNone(self.probe())
         self.start_k0s(35)
@@ -160,10 +162,8 @@ class Sidecar(Machine):
         self.start_k0s(36)
         (self.etc / "containerd.d").mkdir()
         self.start()
-        drop_in = self.add_reported_lines()
+        drop_in = self.add_reported_lines(age=7)
         self.assertEqual(tomllib.loads(drop_in.read_text()), tomllib.loads(f"version = 3\n{V3}{self.setting}"))
-        os.utime(self.etc / "containerd.toml", (time.time() - 60,) * 2)
-        os.utime(drop_in, (time.time() - 7,) * 2)
         self.wait_for_report()
         self.assertGreaterEqual(time.time() - drop_in.stat().st_mtime, 10)
         self.assertIsNone(self.probe())

@@ -79,6 +79,7 @@ class Traefik(unittest.TestCase):
         self.office.run(f"helm install {release} --set headOffice.service.type=LoadBalancer; helm upgrade {release}")
         self.assertEqual(self.service_type("older"), "LoadBalancer")
         self.assertNotIn("IngressRouteTCP", self.office.run(f"helm get manifest older -n {NAMESPACE}"))
+        self.office.run(f"helm uninstall older -n {NAMESPACE}")
 
     def check_ingress(self):
         office = self.office
