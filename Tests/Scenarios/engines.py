@@ -6,7 +6,7 @@ from machines import Machine
 SET_UP = """
 mount --mkdir -t tmpfs none /var/lib/docker && mount --mkdir -t tmpfs none /var/lib/containers
 sed -i s/vfs/overlay2/ /etc/docker/daemon.json
-printf '[containers]\\nnetns = "host"\\ncgroups = "disabled"\\ndefault_ulimits = []\\n' >/etc/containers/containers.conf
+printf '[containers]\\nnetns = "host"\\ncgroups = "disabled"\\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\\n' >/etc/containers/containers.conf
 systemctl start docker
 """
 

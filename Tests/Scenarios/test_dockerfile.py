@@ -42,7 +42,8 @@ SETTINGS = "User", "Env", "Entrypoint", "Cmd", "WorkingDir", "ExposedPorts", "Vo
 @needs_tools("systemd-root/.stamp", "systemd-root-trixie/.stamp", "build-root/.stamp")
 class Builds(unittest.TestCase):
     def start(self, engine, system):
-        self.engine, self.folder = engine, Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
+        # Debian 13 mounts a tmpfs over /tmp.
+        self.engine, self.folder = engine, Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-", dir="/var/tmp")))
         copy = 'mkdir "$0" && git ls-files -z --cached --others --exclude-standard | tar -c --null -T - | tar -xC "$0"'
         subprocess.run(["sh", "-ec", copy, self.folder / "clone"], cwd=ROOT, check=True)
         (self.folder / "clone/packaging/build-program.sh").write_text(BUILD_PROGRAM)
@@ -85,7 +86,7 @@ class Builds(unittest.TestCase):
         self.assertEqual(self.packaged_program("archive"), first)
 
         self.build("clone", "docker build -t edgenode ." if engine == "docker" else "podman build --format docker -t edgenode .")
-        self.assertIn(first, self.machine.run(f"{engine} run --rm --network none edgenode"))
+        self.assertIn(first, self.machine.run(f"{engine} run --rm --network host edgenode"))
         self.assertEqual(self.settings("edgenode:latest"), self.settings(loaded))
         listing = self.machine.run(f'{engine} export "$({engine} create edgenode:latest)" | tar -tv --numeric-owner')
         self.assertRegex(listing, r"drwx------ 65532/65532 .* var/lib/edgenode/\n")
