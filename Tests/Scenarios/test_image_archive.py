@@ -35,7 +35,7 @@ class Docker(unittest.TestCase):
         self.assertEqual(machine.run(f"{run} --rm --entrypoint edgenode {image} version"), version)
 
         if image.endswith(("-git", "-ci")):
-            self.assertIn("git version", machine.run(f"{run} --rm --entrypoint sh {image} -c 'git --version && ssh -V'"))
+            self.assertIn("git version", machine.run(f"{run} --rm --entrypoint /bin/sh {image} -c 'git --version && ssh -V'"))
         if image.endswith("-ci"):
             machine.run(f"{run} --rm {image} sh -ec 'helm version; kustomize version; docker-compose version'")
         else:
