@@ -11,6 +11,7 @@ import uuid
 from pathlib import Path
 
 from harness import PROGRAM, ROOT, wait_until
+from requirements import LATEST
 
 BOOT = """
 set -e
@@ -84,7 +85,7 @@ class Machine:
         if has_disk:
             self.disk = case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")) + "/disk"
             subprocess.run(["/usr/sbin/mkfs.ext4", "-q", "-Elazy_journal_init", self.disk, "8G"], check=True, stdout=subprocess.DEVNULL)
-        libraries = subprocess.run(["ldd", PROGRAM], capture_output=True, text=True, check=False).stdout
+        libraries = subprocess.run(["ldd", *filter(None, (PROGRAM, LATEST))], capture_output=True, text=True, check=False).stdout
         self.variables = {
             "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
             "disk": self.disk,
@@ -93,7 +94,7 @@ class Machine:
             "image": str(ROOT / ".cache" / image),
             "files": str(files),
             # A debug build needs the toolchain's libraries.
-            "shared": " ".join([*re.findall(r"=> (\S+)/libswiftCore", libraries), *map(str, shared)]),
+            "shared": " ".join([*set(re.findall(r"=> (\S+)/libswiftCore", libraries)), *map(str, shared)]),
             "name": name,
             "hosts": f"127.0.0.1 localhost {'' if name in NAMES else name}\\n" + "".join(f"10.48.0.{n} {h}.corp.example {h}\\n" for n, h in enumerate(NAMES, 1)),
             "docker": '{"storage-driver": "vfs", "iptables": false, "ip-forward": false, "bridge": "none"}',
