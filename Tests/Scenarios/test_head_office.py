@@ -304,6 +304,7 @@ class Replicated(OfficeScenario):
         self.completes(two, "shop-b")
         self.assertEqual((sites(one), sites(two)), (["shop-a", "shop-b"],) * 2)
         wait_until(lambda: f":{two.port}" in shop.command("status").stdout, "the shop knows both nodes", 30)
+        wait_until(lambda: has_certificate(two), "the second node has its certificate")
 
         def guarded(office, build):
             self.expect(office.push(TILL, f"v{build}", BUILDS[build], one.ci), 201)

@@ -71,6 +71,7 @@ class Measurements(ReportScenario):
 
         office.pull("app:1")
         self.assertEqual((fetch(office, name)["reason"], senders(fetch(office, name))), ("only_holder", {"depot": size}))
+        wait_until(lambda: "rtt" in sources(office)["depot"], "a probe has measured the round trip")
         measured = sources(office)["depot"]
         self.assertTrue(1e5 < measured["rate"] < 5e6 and measured["rtt"] >= 20 and measured["age"] < 60, measured)
         self.assertEqual([peer.get("throughput") for peer in report(office)["peers"]], [measured["rate"], None])
