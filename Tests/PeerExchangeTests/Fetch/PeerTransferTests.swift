@@ -14,7 +14,7 @@ import Testing
     enum Fault: String, Sendable, CaseIterable, CustomTestStringConvertible {
         case wrongPiece, shortPiece, longPiece, emptyPiece, stallsAtPieces, closesAtPieces, refusesPieces
         case unsignedList, othersList, othersListLate, stallsAtList, garbage, otherSize, otherBody,
-            busyForEver, goneHalfway
+            busyForEver, goneHalfway, goneAfterFirstPart
 
         var testDescription: String { rawValue }
 
@@ -132,6 +132,12 @@ import Testing
             case .refusesPieces: return .notCached
             case .busyForEver: return .busy(10)
             case .goneHalfway where number > 2: throw .unreachable("gone")
+            case .goneAfterFirstPart where range.lowerBound > 0:
+                // Requests run concurrently, so this failure could otherwise overtake the first part.
+                while ArrivingBytes.current?.count == 0, !Task.isCancelled {
+                    try? await Task.sleep(for: .milliseconds(1))
+                }
+                throw .unreachable("gone")
             default: break
             }
             sent.withLock { $0 += bytes.count }
@@ -169,7 +175,7 @@ import Testing
         var served = 0
         /// The parts that the transfer has left for the next.
         var kept: PartialPiece?
-        /// The first bytes as other members could copy them when a request last failed.
+        /// The first bytes as other members could copy them while the transfer ran.
         var shown: [UInt8]?
     }
 
@@ -196,7 +202,7 @@ import Testing
                 holders: holders, caller: peers,
                 pieceLists: PieceListStore(credentials: credentials),
                 cluster: credentials.cluster, timeout: Self.timeout,
-                observe: { _, _ in shown.withLock { $0 = ArrivingBytes.current?.read(0..<1000) } },
+                observe: { _, _ in shown.withLock { $0 = $0 ?? ArrivingBytes.current?.read(0..<1000) } },
                 penalize: { node, _ in _ = blamed.withLock { $0.insert(node) } }))
         let folder = NSTemporaryDirectory() + "edgenode-transfer-" + UUID().uuidString
         defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -237,7 +243,7 @@ import Testing
     @Test func showsIncompletePieceAndResumesItFromAnotherPeer() async throws {
         let arriving = ArrivingBytes()
         let (first, _) = try await ArrivingBytes.$current.withValue(arriving) {
-            try await fetch([.goneHalfway])
+            try await fetch([.goneAfterFirstPart])
         }
         #expect(first.shown == Array(Self.body.prefix(1000)))
         let kept = try #require(first.kept)
