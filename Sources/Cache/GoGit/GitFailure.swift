@@ -36,7 +36,7 @@ package enum GitFailure: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     static let notInstalled = GitFailure.unable(
-        "git is not installed on the node (apt install git, or use the container image with git)")
+        "git is not installed on the node (install the package git, or use the container image with git)")
 
     // Git and servers echo the names of repositories, branches and tags. Each phrase therefore contains a space or a
     // parenthesis, so that no such name can spell it.

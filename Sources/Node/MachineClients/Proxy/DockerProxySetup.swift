@@ -11,7 +11,10 @@ struct DockerProxySetup {
     static let environmentFile = ProxySettings.directory + "/docker.env"
     private static let authorityDirectory = ProxySettings.directory + "/ca"
     private static let authorityName = "edgenode.crt"
-    private static let systemAuthorities = "/etc/ssl/certs/ca-certificates.crt"
+    /// The system's CAs on Debian and on RHEL.
+    private static let systemAuthorities = [
+        "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
+    ]
 
     private let machine: Machine
     private let docker: DockerDaemon
@@ -159,7 +162,7 @@ struct DockerProxySetup {
         for directory in (environment.certificateDirectories ?? "").split(separator: ":") {
             paths += try machine.files(in: String(directory), suffix: "")
         }
-        let system = paths.isEmpty ? [] : certificates(in: [Self.systemAuthorities])
+        let system = paths.isEmpty ? [] : certificates(in: Self.systemAuthorities)
         let common = Set(certificates(in: paths)).subtracting(system).sorted()
         var authorities: [String: String] = [:]
         for registry in tunnels {

@@ -103,7 +103,7 @@ package struct MachineChecks {
             return [.good("git", location)]
         }
         return [
-            .bad("git", "git is not installed, but [[go.git]] requires it", "apt install git")
+            .bad("git", "git is not installed, but [[go.git]] requires it", "install the package git")
         ]
     }
 
