@@ -9,9 +9,11 @@ import shutil
 import ssl
 import subprocess
 import tarfile
+import tempfile
 import unittest
 from pathlib import Path
 
+from emulation import ARM64, emulate
 from github_releases import GitHub
 from harness import ROOT
 from release_lab import REGISTRY, RELEASE, REPOSITORY, TAG, VARIANTS, ReleaseLab
@@ -148,7 +150,8 @@ class Faults(SmallFiles):
 @unittest.skipUnless(platform.machine() == "x86_64", "builds for amd64")
 @needs_tools("arm64/sysroot/.stamp")
 class FromTag(ReleaseLab):
-    """TEST_RELEASE_PROGRAM names a release program for amd64, whose packages are then installed too. Otherwise it is a stand-in."""
+    """TEST_RELEASE_PROGRAM names a release program for amd64, whose packages are then installed too. The program for arm64 is that
+    of `make arm64`. A stand-in replaces each one that is missing."""
 
     def setUp(self):
         super().setUp()
@@ -165,17 +168,19 @@ class FromTag(ReleaseLab):
         path.write_text(f"#!/bin/sh\n{commands}\n")
         path.chmod(0o755)
 
-    def release_program(self):
+    def release_program(self, program, starter):
         """Returns a copy of the program in which the version of this test's tag replaces that of its own commit."""
-        version = subprocess.check_output([self.program, "version"]).split()[1] + b"\0"
-        copy = Path(shutil.copy(self.program, self.folder / "edgenode"))
+        version = subprocess.check_output([starter, "version"]).split()[1] + b"\0"
+        copy = Path(shutil.copy(program, Path(tempfile.mkdtemp(dir=self.folder)) / "edgenode"))
         copy.write_bytes(copy.read_bytes().replace(version, RELEASE.encode().ljust(len(version), b"\0")))
         return copy
 
     def test_both_architectures(self):
         build, test = (f"packaging/release/{name}.sh {TAG}" for name in ("build", "test"))
         self.assertIn("but this checkout has version", self.attempt(f"{build} --binary {self.stand_in('1.2.3')}", self.clone).stderr)
-        for program in self.release_program() if self.program else self.stand_in(), self.arm64_stand_in():
+        amd64 = self.release_program(self.program, self.program) if self.program else self.stand_in()
+        arm64 = self.release_program(ARM64, emulate(self)) if ARM64.exists() else self.arm64_stand_in()
+        for program in amd64, arm64:
             self.shell(f"{build} --fast --binary {program}", self.clone)
         self.start_registry()
         self.shell(f"{test} --start-only arm64", self.clone)
