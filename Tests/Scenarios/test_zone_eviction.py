@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from checksum_database import ChecksumDatabase
 from cluster import ClusterScenario, status
 from harness import wait_until
-from upstreams import Image, Registry, Server
+from upstreams import Image, Registry, Server, error
 
 MIB = 1 << 20
 MODULE = "example.com/lib"
@@ -136,6 +136,21 @@ class FullNode(ZoneScenario):
         self.assertTrue(self.pull(full, own) and self.pull(other, own))
         self.assertEqual((self.fetches(theirs), self.fetches(own)), (1, 1))
         self.assertEqual(self.survivors(full, [theirs, own]), [theirs, own])
+
+    def test_a_layer_is_served_right_after_its_handover(self):
+        full, _ = self.zone(2, 128)
+        # The neighbor reports its own copy if it is the layer's first owner, which it is for half of all layers.
+        items = [image(seed, 10 * MIB) for seed in range(8)]
+
+        def only_once(request):
+            is_repeated = any(item.layer_digest in request.path and self.fetches(item) > 1 for item in items)
+            return error(404, "BLOB_UNKNOWN") if is_repeated else None
+
+        self.registry.hook = only_once
+        for item in items:
+            self.assertTrue(self.pull(full, item))
+            reply = full.ask("GET", f"/v2/r.test/public/{item.digest[7:19]}/blobs/{item.layer_digest}")
+            self.assertEqual((reply.status, reply.body == item.layer), (200, True))
 
     def test_a_store_that_fills_up_during_a_download(self):
         full, other = self.zone(8, 128)

@@ -49,6 +49,22 @@ extension Transfer {
         return knownHolders.count > before
     }
 
+    /// Looks for new holders after a source has failed. If this node has just handed the body over, it waits up to
+    /// a second for gossip to announce the copy: the neighbor has held no lease, so the owners may not know it.
+    mutating func findLateHolders() async -> Bool {
+        if await findNewHolders() { return true }
+        let name = request.name
+        guard knownHolders.isEmpty, relay == nil, !hasAwaitedCopy,
+            coordinator.unstored.find(where: { $0.name == name }) != nil
+        else { return false }
+        hasAwaitedCopy = true
+        for _ in 0..<40 {
+            try? await Task.sleep(for: .milliseconds(25))
+            if await findNewHolders() { return true }
+        }
+        return false
+    }
+
     mutating func fetchFromNodes() async -> PullPlan.Event {
         guard let nodes, let ingest else { return .stopped(contiguousEnd: 0, gained: false) }
         download.note(isPrivate: request.isPrivate(nodes.metadata))

@@ -36,6 +36,8 @@ struct Transfer {
     var abandoned: Set<NodeID> = []
     /// The peers that gossip has named as holders so far.
     var knownHolders: Set<SourceID> = []
+    /// Whether this transfer has waited for gossip to announce a neighbor's copy.
+    var hasAwaitedCopy = false
 
     /// - Parameter remains: the partial download left by an earlier transfer.
     init(_ download: Download, _ feed: VerifierFeed, _ remains: Ingest?) {
@@ -59,7 +61,7 @@ struct Transfer {
             case .fetchFromNodes: event = await fetchFromNodes()
             case .ask(let attempt):
                 event = await open(attempt)
-                if case .failed = event, await findNewHolders() {
+                if case .failed = event, await findLateHolders() {
                     download.state.withLock { $0.plan.noteLateHolder() }
                 }
             case .begin(let size): event = try await begin(size)
