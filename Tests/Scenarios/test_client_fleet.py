@@ -83,7 +83,7 @@ class Releases(FleetScenario):
         self.reaches("waiting", "for the program to succeed on till-2")
         (second.folder / "block").unlink()
         self.assertEqual(self.wait("--run").returncode, 0)
-        wait_until(lambda: json.loads(hq.command("fleet", "--json").stdout)["rollouts"][0]["promoted"], "the revision is promoted")
+        self.assertTrue(json.loads(hq.command("fleet", "--json").stdout)["rollouts"][0]["promoted"])
 
         (second.folder / "crash").touch()
         self.release(2, "--canary", "shop")

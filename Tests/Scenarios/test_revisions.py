@@ -31,6 +31,14 @@ class RevisionScenario(FullStores, RolloutScenario):
 
 
 class History(RevisionScenario):
+    def test_a_revision_that_only_canaries_get_is_released_when_wait_returns(self):
+        self.office(Image("0"))
+        self.shop("shop-a")
+        for number in range(1, 4):
+            self.release(Image(str(number)), "--canary", "shop-a")
+            self.rollout("wait", "--timeout", "40s")
+            self.assertEqual(self.history("outcome")[-1], "released")
+
     def test_authors_changes_and_outcomes_survive_a_restart(self):
         proxy, first = self.serve(ModuleProxy()), Image("1")
         self.office(first, Image("extra"), more=f'[go]\nupstreams = "{proxy.url}"\n' + token_table("ci", "deployer"))

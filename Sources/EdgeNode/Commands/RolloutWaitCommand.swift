@@ -86,6 +86,16 @@ struct RolloutWaitCommand: AsyncParsableCommand {
             guard let next else { throw RolloutCommand.unknown(name) }
             view = next
         }
+        // The head office looks for passed canaries once a second. A command that follows this one, such as a rollback,
+        // must find the revision released.
+        let promotionDeadline = min(deadline, ContinuousClock.now + .seconds(3))
+        while view.awaitsPromotion, view.verdict(of: goal) == .reached, .now < promotionDeadline {
+            try await Task.sleep(for: .milliseconds(100))
+            guard let next = try? await RolloutView(name, at: client), next.revision == revision,
+                next.verdict(of: goal) == .reached
+            else { break }
+            view = next
+        }
         line.end()
         try view.show(options)
         if let revision, let newest = view.revision, newest != revision {
@@ -123,6 +133,15 @@ enum RolloutView {
     /// The newest revision. Nil at a site.
     fileprivate var revision: Int? {
         if case .sites(let status) = self { status.rollout.revision } else { nil }
+    }
+
+    /// Whether all canaries of a candidate are complete and online, and no canary time is known to remain.
+    fileprivate var awaitsPromotion: Bool {
+        guard case .sites(let status) = self, !status.rollout.promoted else { return false }
+        let secondsLeft = status.rollout.canarySecondsLeft ?? 0
+        let canaries = status.sites.filter { status.canarySites.contains($0.name) }
+        return secondsLeft == 0 && !canaries.isEmpty
+            && canaries.allSatisfy { $0.progress.state == .complete && !$0.offline }
     }
 
     fileprivate var headline: String {
