@@ -24,7 +24,10 @@ prepare() {
         echo "${4:-deb} [signed-by=$keyring] http://deb.debian.org/debian $3 main"
         [ "$3" = sid ] || echo "${4:-deb} [signed-by=$keyring] http://deb.debian.org/debian-security $3-security main"
     } >"$1/apt/sources.list"
-    apt_in "$1" "$2" update
+    # apt only warns about an unreachable archive, and the next command would blame the sources.
+    (apt_in "$1" "$2" update --error-on=any) 2>/dev/null ||
+        fail "Cannot fetch the package lists of Debian $3: $(sed -n '/^E: /{s///p;q}' "$1.log")" \
+            "Check the network and apt's proxy settings, and run this again. The whole output is in $1.log."
 }
 
 # unpack DIRECTORY [TAR-ARGUMENT...]: unpacks the downloads and records them as dpkg does. No script of a package runs.
