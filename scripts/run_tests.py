@@ -5,7 +5,8 @@ those that compute. Tests with clients and clusters have daemons and networks of
 test has a process. Short unit suites of one target share a process. What a suite printed is shown only when it failed.
 
 Every suite runs once. The tests on the soak list run only with EDGENODE_SOAK=1. With CI=true any other skipped test
-fails the run, unless the list of expected skips names it.
+fails the run, unless the list of expected skips names it. EDGENODE_WITHOUT_MICROMAMBA=1 also permits the skips whose
+reason says to install micromamba.
 
     run_tests.py [BUNDLE] [--scenarios EDGENODE] [--jobs N] [--seconds N] [--only REGEX] [--skip REGEX] [--unit] [--quick]
         [--batch N] [--expected-skips FILE] [--soak-tests FILE] [--fuzzers] [--history FILE] [--minutes N]
@@ -182,6 +183,8 @@ def main():
         sys.exit(f"error: No test matches {options.only!r}.{hint}")
     expected |= {without_target(test): reason for test, reason in skipped.items()}
     total, interrupt = run_suites(options, found, listed, soak, history)
+    if os.environ.get("EDGENODE_WITHOUT_MICROMAMBA") == "1":
+        expected |= {without_target(test): reason for test, reason in total.skipped.items() if "install micromamba" in reason}
     total.skipped |= skipped
     if options.unit and not options.only:
         left_out = len(listed) - len(skipped) - sum(map(len, found.values()))

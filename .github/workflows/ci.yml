@@ -62,8 +62,10 @@ jobs:
           key: test-${{ matrix.arch }}-${{ hashFiles('.github/workflows/ci.yml', 'Package.swift', 'Fuzz/Package.swift', 'scripts/setup*.sh', 'scripts/swift-build.sh') }}
       - run: make lint
         if: matrix.arch == 'amd64'
-      # With CI=true, an unexpected skip fails the job. On arm64, the tests that need micromamba are skipped.
-      - run: CI=${{ matrix.arch == 'amd64' }} make test
+      # GitHub sets CI=true, so an unexpected skip fails the job.
+      - run: make test
+        env:
+          EDGENODE_WITHOUT_MICROMAMBA: ${{ matrix.arch == 'arm64' && '1' || '0' }}
 
   soak:
     name: Soak

@@ -3,8 +3,10 @@
 import subprocess
 import sys
 import unittest
+from unittest import mock
 
 from harness import PROGRAM, ROOT
+from requirements import needs_tools
 
 # A job's container has only cgroup v2, and its cgroup delegates no controllers. This prints the tests that are skipped for that.
 LIST_SKIPS = """
@@ -30,3 +32,11 @@ class Runners(unittest.TestCase):
         expected = {line.partition(" ")[0] for line in (ROOT / "scripts/expected-skips.txt").read_text().splitlines()}
         self.assertTrue(skipped, "the runner's cgroups are no longer simulated")
         self.assertEqual(skipped - expected, set(), "add these tests to scripts/expected-skips.txt")
+
+    def test_only_a_program_from_conda_asks_for_micromamba(self):
+        """The arm64 job accepts that remedy, so it must not hide any other missing program."""
+        helm, govulncheck = "checkers/bin/helm", "checkers/bin/govulncheck"
+        for paths, asks in ([helm, "kubernetes/conda/bin/kubelet"], True), ([govulncheck], False), ([helm, govulncheck], False):
+            with self.subTest(paths), mock.patch("pathlib.Path.exists", return_value=False):
+                reason = needs_tools(*paths)(lambda: None).__unittest_skip_why__
+                self.assertEqual("install micromamba" in reason, asks, reason)

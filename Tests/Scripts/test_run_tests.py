@@ -7,6 +7,7 @@ import tempfile
 import textwrap
 import unittest
 from pathlib import Path
+from unittest import mock
 
 RUNNER = Path(__file__).parents[2] / "scripts" / "run_tests.py"
 
@@ -223,6 +224,15 @@ class RunnerTests(RunnerCase):
         self.expect(result, 1, "1 skipped: expected", "STALE ENTRY: test_a.A/test_gone", "0 failed, 5 skipped")
         self.expect(result, 1, *(f"UNEXPECTED SKIP: Scenarios.test_{end}" for end in ("a.A/test_b: class", "b.A/test_b: setup", "c: import")))
         self.assertNotIn("STALE ENTRY: test_c", result[1])
+
+    def test_a_machine_without_micromamba_may_skip_only_the_tests_that_need_it(self) -> None:
+        case = "@skip('needs helm; install micromamba')\nclass A(TestCase):\n def test_a(self): pass"
+        other = case.replace("helm; install micromamba", "govulncheck")
+        with mock.patch.dict(os.environ, EDGENODE_WITHOUT_MICROMAMBA="0"):
+            self.expect(self.run_scenarios(test_a=case), 1, "UNEXPECTED SKIP: Scenarios.test_a.A/test_a")
+        with mock.patch.dict(os.environ, EDGENODE_WITHOUT_MICROMAMBA="1"):
+            self.expect(self.run_scenarios(test_a=case), 0, "1 skipped: needs helm; install micromamba")
+            self.expect(self.run_scenarios(test_a=case, test_b=other), 1, "UNEXPECTED SKIP: Scenarios.test_b.A/test_a")
 
     def test_entries_for_scenarios_are_not_stale_in_a_run_without_them(self) -> None:
         self.expect(self.run_tests("M.A/a()", skips="test_a.A/test_a long run"), 0, "1 passed")
