@@ -169,7 +169,8 @@ struct NodeProcessTests {
         #expect(table.output.contains("https://sum.golang.org/"))
         let json = try await node.run("status", "--json", "--url", url)
         let object = try JSONSerialization.jsonObject(with: Data(json.output.utf8)) as? [String: Any]
-        #expect((object?["node"] as? [String: Any])?["version"] as? String == "0.5.0")
+        let version = try #require((object?["node"] as? [String: Any])?["version"] as? String)
+        #expect(try await node.run("version").output.split(whereSeparator: \.isWhitespace)[1] == version)
         process.signal(SIGTERM)
         _ = try await process.wait()
         #expect(try await node.run("status").status == 69)
