@@ -12,20 +12,24 @@ enum SiteText {
     }
 
     static func details(_ listing: SiteListing) -> [String] {
-        listing.sites.flatMap { site in
-            let rows: [[String]] = [
-                ["site", site.name], ["state", site.state.rawValue], ["created", isoTime(site.created)],
-                ["labels", site.labels.joined(separator: ", ")],
-                ["scope", scope(of: site)],
-                ["time zone", site.timeZone ?? "that of each machine"],
-                ["certificate names", site.certificateNames.joined(separator: ", ")],
-                ["CA", site.ca?.rawValue ?? ""], ["networks", (site.networks ?? []).joined(separator: ", ")],
-                ["parent", site.parent ?? ""], ["clients' pin", site.pin ?? ""],
+        let sites: [String] = listing.sites.flatMap { site -> [String] in
+            let networks: String = (site.networks ?? []).joined(separator: ", ")
+            let rows: [(name: String, value: String?)] = [
+                ("site", site.name), ("state", site.state.rawValue), ("created", isoTime(site.created)),
+                ("labels", site.labels.joined(separator: ", ")),
+                ("scope", scope(of: site)),
+                ("time zone", site.timeZone ?? "that of each machine"),
+                ("certificate names", site.certificateNames.joined(separator: ", ")),
+                ("CA", site.ca?.rawValue), ("networks", networks),
+                ("parent", site.parent), ("clients' pin", site.pin),
             ]
-            return TextTable.lines(rows.filter { !$0[1].isEmpty }) + table(site.nodes)
-                + Table.machines(MachineList(site.machines ?? []), in: .text).paragraph
-                + SettingsText.details(site.settings)
-        } + table(listing.tokens) + authorityNotes(listing) + returnedNodes(listing)
+            let cells: [[String]] = rows.map { [$0.name, $0.value ?? ""] }
+            var lines: [String] = TextTable.lines(cells.filter { !$0[1].isEmpty })
+            lines += table(site.nodes)
+            lines += Table.machines(MachineList(site.machines ?? []), in: .text).paragraph
+            return lines + SettingsText.details(site.settings)
+        }
+        return sites + table(listing.tokens) + authorityNotes(listing) + returnedNodes(listing)
     }
 
     /// Lists all problems and alarms of a site.

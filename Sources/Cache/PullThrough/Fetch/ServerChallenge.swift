@@ -141,7 +141,8 @@ struct ServerChallenge: Sendable {
         meter.noteResponse(of: .server(source.name), after: answered - asked)
         // Some of the wait for the response counts, because the first bytes may have arrived with its head.
         let time = .now - answered + min(answered - asked, .milliseconds(10))
-        meter.note(rate: Double(received) / (time / .seconds(1)), of: .server(source.name))
+        let seconds: Double = time / .seconds(1)
+        meter.note(rate: Double(received) / seconds, of: .server(source.name))
         return true
     }
 }

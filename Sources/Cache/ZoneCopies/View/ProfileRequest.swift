@@ -30,7 +30,8 @@ package struct StoreDeclaration: Hashable, Sendable {
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.write(UInt8((isSteady ? 1 : 0) | (room == nil ? 0 : 2)))
-        for size in [capacity, room?.free ?? 0, room?.surplus ?? 0, room?.duplicate ?? 0] {
+        let sizes: [Int64] = [capacity, room?.free ?? 0, room?.surplus ?? 0, room?.duplicate ?? 0]
+        for size in sizes {
             writer.write(min(max(size, -Self.byteLimit), Self.byteLimit))
         }
         return writer.bytes

@@ -40,7 +40,7 @@ package enum FileEdit: Codable, Equatable, Sendable {
         switch self {
         case .whole(let text):
             guard let range = bytes.firstRange(of: Array(text.utf8)) else { return original }
-            return Array(bytes[..<range.lowerBound]) + original + bytes[range.upperBound...]
+            return Array(bytes[..<range.lowerBound]) + original + Array(bytes[range.upperBound...])
         case .marked:
             return MarkedText.removingBlocks(from: bytes)
         case .jsonItem(let path, let item):
