@@ -40,8 +40,9 @@ EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, struct.pack("I", 2)
 
 
 def recipe(page, heading, index=0):
-    """Returns a code block of the manual."""
+    """Returns a code block of the manual. The output that follows an `sh` block is not counted."""
     section = re.split(rf"(?m)^#+ {heading}\n", (ROOT / page).read_text())[1]
+    section = re.sub(r"(?ms)(^```sh\n(?:(?!^```).)*^```\n)\n```text\n.*?^```", r"\1", section)
     return re.findall(r"(?ms)^```\w*\n(.*?)^```", section)[index]
 
 

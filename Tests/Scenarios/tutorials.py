@@ -40,9 +40,12 @@ class Tutorial:
         output = shell(commands)
         # The test runner shows this only if the test fails.
         print(f"## {heading}, block {index}\n{output}", flush=True)
-        missing = missing_lines(shown, output)
+        missing = self.missing_lines(shown, output)
         assert not missing, f"{heading}: the output lacks {missing}"
         return output
+
+    def missing_lines(self, shown, output):
+        return missing_lines(shown, output)
 
     def find(self, text):
         """Returns the heading and the index of the first block whose commands contain `text`."""
