@@ -9,7 +9,7 @@ import unittest
 from pathlib import Path
 
 SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
-CURRENT = '[ "$1" = help ] && echo "USAGE: edgenode site add" || echo 0.4.0'
+CURRENT = '[ "$1" = help ] && echo "USAGE: edgenode cluster init [--token-file <file>]" || echo 0.6.0'
 # Opening the FIFO blocks until the downloads open it too, so both must run at the same time.
 SWIFT = '[ "$1" = build ] || exit 1; cat fifo >download.pid; echo "swift $*"; '
 
@@ -19,12 +19,12 @@ class DemoBuild(unittest.TestCase):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.environment = {"PATH": f"{self.root}/bin:/usr/bin:/bin"}
         os.mkfifo(self.root / "fifo")
-        self.program("bin/edgenode", "echo 0.3.0")
+        self.program("bin/edgenode", "echo 0.5.0")
         self.program("bin/python3", '[ "$1" = -c ] || echo "$*"')
         self.program("bin/swift", SWIFT)
         self.program("scripts/setup.sh", "touch installed")
         self.program("scripts/setup-demo.sh", "[ ! -e installed ] || echo $$ >fifo")
-        self.program("scripts/version.sh", "echo 0.4.0")
+        self.program("scripts/version.sh", "echo 0.6.0")
         for name in "common.sh", "demo.sh", "swift-build.sh":
             shutil.copy(SCRIPTS / name, self.root / "scripts")
 
@@ -51,7 +51,7 @@ class DemoBuild(unittest.TestCase):
         self.assertFalse((self.root / "installed").exists())
 
     def test_an_unusable_program_is_refused(self):
-        for name, message in ("missing", "not an executable file"), ("edgenode", "without the command 'site add' (0.3.0)"):
+        for name, message in ("missing", "not an executable file"), ("edgenode", "too old for the demo (0.5.0)"):
             self.environment["EDGENODE"] = name
             self.assertIn(message, self.demo(1))
 

@@ -6,6 +6,7 @@ These fenced blocks in page.md are replaced. Rows and columns without results ar
     updates SECTION                  lines: LABEL [| CASE]; the bytes, time and memory of each update
     goals SECTION                    lines: LABEL | QUANTITY | CASE [| GOAL]; lists the missed goals below the table
     headlines                        lines: LABEL | SECTION | QUANTITY | CASE | COMPETITOR ...; a bar chart
+    summary                          lines: LABEL | SECTION | QUANTITY | CASE | UNIT | COMPETITOR ...; a table across sections
     chart SECTION                    the chart of link_chart.py
     losses                           lines: SECTION | PATTERN of labels | REASON; lists all losses, with or without a reason
     build                            the build, the machine and the programs
@@ -81,7 +82,7 @@ class Page:
     def render(self, template: str) -> str:
         makers = {
             "table": self.table, "updates": self.updates, "goals": self.goals, "headlines": self.headlines, "chart": self.chart,
-            "build": self.describe_build,
+            "build": self.describe_build, "summary": self.summary,
         }
 
         def expand(block: re.Match[str]) -> str:
@@ -175,6 +176,18 @@ class Page:
             cells.append([label, row.cell(BASELINE), row.cell(OURS), number(worst) * (len(samples) > 1), str(len(samples)), goal, verdict])
         table = markdown_table(["case", BASELINE, OURS, "worst round", "rounds", "goal", "result"], cells)
         return table + (f"\n\n**Missed goals:** {'; '.join(missed)}." if missed else "")
+
+    def summary(self, lines: Lines) -> str:
+        cells = []
+        for label, section, quantity, case, unit, *others in lines:
+            row = Row.find(self.results, label, section, quantity, case)
+            if OURS not in row.samples:
+                continue
+            amounts = {name: f"{number(row.value(name))} {unit}" for name in row.samples}
+            comparison = "<br>".join(f"{printed(name)}: {amounts[name]}" for name in others if name in amounts)
+            remark = ", from another build" * (Build.of(self.results[section]) != self.build)
+            cells.append([label, amounts[OURS], comparison, f"`{section}`{remark}"])
+        return markdown_table(["question", "edgenode", "compared with", "section"], cells)
 
     def headlines(self, lines: Lines) -> str:
         rows = []

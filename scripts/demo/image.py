@@ -59,3 +59,10 @@ def write_image(directory: Path, packages: Path, release: str) -> Path:
     (directory / "manifest.json").write_text(json.dumps(manifest))
     (directory / "version").write_text("Directory Transport Version: 1.1\n")
     return directory / hashlib.sha256(layer).hexdigest()
+
+
+def check_layer(pulled: Path, layer: Path) -> None:
+    """Ends the demo unless the image in the directory `pulled` has the bytes of `layer`."""
+    copy = pulled / layer.name
+    if not copy.exists() or copy.read_bytes() != layer.read_bytes():
+        raise SystemExit("error: the pulled layer differs from the one that was pushed")

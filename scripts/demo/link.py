@@ -5,6 +5,8 @@ import socket
 import threading
 import time
 
+LINK_MBITS = 10
+
 
 class Link:
     """A TCP relay to a local port. It limits the rate, counts the bytes of both directions, and can be cut."""

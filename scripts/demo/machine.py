@@ -1,6 +1,7 @@
 """Simulated machines, each of which is a directory and an environment."""
 
 import contextlib
+import json
 import os
 import platform
 import re
@@ -10,6 +11,7 @@ import subprocess
 import textwrap
 import time
 from pathlib import Path
+from typing import Any
 
 PROGRESS_SECONDS = 5
 TIMEOUT_SECONDS = 600
@@ -81,9 +83,23 @@ class Machine:
         print(textwrap.indent(abbreviate_tokens(lines), "    "), end="")
         return output
 
+    def query(self, command: str) -> Any:
+        """Returns the JSON output of an edgenode command, which is not shown."""
+        words = [*self.programs["edgenode"], command, "--json"]
+        result = subprocess.run(words, env=self.environment, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
+        try:
+            return json.loads(result.stdout)
+        except json.JSONDecodeError:
+            raise SystemExit(f"error: edgenode {command} failed on {self.home.name}:\n{result.stderr}") from None
+
+    def kill_node(self) -> None:
+        print(f"{self.home.name}$ kill -KILL {self.node.pid}")
+        self.node.kill()
+        self.node.wait()
+
     def start_node(self) -> None:
         log = self.home / "node.log"
-        process = self.spawn("edgenode run &", log)
+        self.node = process = self.spawn("edgenode run &", log)
         deadline = time.monotonic() + 120
         while "serving url=" not in log.read_text():
             if process.poll() is not None or time.monotonic() > deadline:

@@ -1,4 +1,4 @@
-"""A shop joins with one token, gets two releases, and serves them while its link is down.
+"""The demo: first a cluster of three nodes, then a shop that joins a head office, gets two releases, and serves them offline.
 
 The arguments are the edgenode program and the directory that scripts/setup-demo.sh has filled.
 """
@@ -12,15 +12,15 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
-from .image import versions, write_image
-from .link import Link
+from .cluster import Cluster
+from .image import check_layer, versions, write_image
+from .link import LINK_MBITS, Link
 from .machine import Machine, free_port
 
-LINK_MBITS = 10
 STOP_SIGNALS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
 INTRODUCTION = f"""\
-Real:      two edgenode nodes, TLS, the logins, the registry client skopeo, and the packages in the image.
-Simulated: the machines are temporary directories, and the shop's link is a {LINK_MBITS} Mbit/s relay on 127.0.0.1.
+Real:      the edgenode nodes, TLS, the logins, the registry client skopeo, and the packages in the image.
+Simulated: the machines are temporary directories, and each WAN link is a {LINK_MBITS} Mbit/s relay on 127.0.0.1.
            The shop reports every 2 seconds instead of every 30. Tokens and long output are shortened."""
 
 
@@ -41,12 +41,11 @@ class Release:
     link_bytes: int
 
 
-class Story:
-    def __init__(self, program: Path, downloads: Path, cleanup: contextlib.ExitStack) -> None:
+class Fleet:
+    def __init__(self, work: Path, program: Path, skopeo: Path, cleanup: contextlib.ExitStack) -> None:
         self.cleanup = cleanup
-        work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="edgenode-demo-")))
         self.office, self.ci, self.shop, self.till = (
-            Machine(work / name, program, downloads / "skopeo", cleanup) for name in ("head-office", "ci", "shop", "till")
+            Machine(work / name, program, skopeo, cleanup) for name in ("head-office", "ci", "shop", "till")
         )
 
     def set_up_head_office(self) -> None:
@@ -86,9 +85,7 @@ class Story:
         self.link.cut()
         self.shop.run(f"edgenode status --url https://127.0.0.1:{self.link.port}", must_fail=True)
         self.till.run(f"skopeo copy -q --src-cert-dir . docker://{self.shop_address}/site/till:{release.version} dir:pulled")
-        pulled = self.till.home / "pulled" / release.layer.name
-        if not pulled.exists() or pulled.read_bytes() != release.layer.read_bytes():
-            raise SystemExit("error: the pulled layer differs from the one that CI pushed")
+        check_layer(self.till.home / "pulled", release.layer)
         print(f"The till has release {release.version}, byte for byte as CI pushed it.")
 
     def show_page(self) -> None:
@@ -131,22 +128,43 @@ def ignore_signals() -> None:
         signal.signal(number, signal.SIG_IGN)
 
 
-def tell(story: Story, downloads: Path) -> None:
-    heading("1/5 The head office sets up a registry, and CI logs in")
-    story.set_up_head_office()
-    heading("2/5 A shop joins with one token")
-    story.join_shop()
-    heading("3/5 Release 4.1 of the till's software, a Perl script with its runtime, goes to the shop in full")
-    first = story.roll_out("4.1", downloads / "previous")
-    heading("4/5 Release 4.2 goes to the shop as a delta")
+def show_cluster(cluster: Cluster, downloads: Path) -> None:
+    edge1, edge2, edge3 = cluster.nodes
+    heading("1/10 A registry, which is an edgenode too, has release 4.1 of a till's software: a Perl script with its runtime")
+    cluster.start_registry()
+    cluster.push("4.1", downloads / "previous")
+    heading("2/10 At the other end of a slow link, three nodes join by a seed list")
+    cluster.join_nodes()
+    heading("3/10 A laptop pulls through edge1, which fetches the image. edge2 then gets it from its neighbor")
+    cluster.pull(edge1, "4.1")
+    cluster.pull(edge2, "4.1")
+    heading("4/10 The registry replaces 4.1 with 4.2, which crosses the link as the chunks that the nodes lack")
     print_changes(downloads / "previous", downloads / "current")
-    second = story.roll_out("4.2", downloads / "current")
-    story.office.run("edgenode fleet")
-    heading("5/5 The link is cut: the head office is unreachable, and a till pulls from the shop's node")
-    story.pull_offline(second)
+    cluster.delete("4.1")
+    cluster.push("4.2", downloads / "current")
+    cluster.pull(edge1, "4.2")
+    cluster.explain(edge1, "4.2")
+    heading("5/10 The nodes make a second copy. Then the registry and edge1 die, and the laptop pulls through edge3")
+    cluster.wait_for_copies()
+    cluster.lose_registry_and_first_node()
+    cluster.pull(edge3, "4.2")
+
+
+def show_rollout(fleet: Fleet, downloads: Path) -> None:
+    heading("6/10 For many sites, a head office sets up a registry, and CI logs in")
+    fleet.set_up_head_office()
+    heading("7/10 A shop joins with one token")
+    fleet.join_shop()
+    heading("8/10 Release 4.1 goes to the shop in full")
+    first = fleet.roll_out("4.1", downloads / "previous")
+    heading("9/10 Release 4.2 goes to the shop as a delta, because the head office has both releases")
+    second = fleet.roll_out("4.2", downloads / "current")
+    fleet.office.run("edgenode fleet")
+    heading("10/10 The link is cut: the head office is unreachable, and a till pulls from the shop's node")
+    fleet.pull_offline(second)
     heading("Bytes over the shop's link, counted by the relay in both directions, including TLS and reports")
     print_traffic(first, second)
-    story.show_page()
+    fleet.show_page()
 
 
 def main() -> None:
@@ -157,7 +175,11 @@ def main() -> None:
     print(INTRODUCTION)
     with contextlib.ExitStack() as cleanup:
         try:
-            tell(Story(program, downloads, cleanup), downloads)
+            work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="edgenode-demo-")))
+            cluster_cleanup = cleanup.enter_context(contextlib.ExitStack())
+            show_cluster(Cluster(work, program, downloads / "skopeo", cluster_cleanup), downloads)
+            cluster_cleanup.close()
+            show_rollout(Fleet(work, program, downloads / "skopeo", cleanup), downloads)
         finally:
             ignore_signals()
 
