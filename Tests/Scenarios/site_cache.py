@@ -63,9 +63,12 @@ def status(node):
 class SiteCache(SiteTutorial):
     """A test makes `self.nodes` a cluster and points `self.client` at them."""
 
+    # Pairs of MODULE@VERSION and its files, which the test downloads besides those of USE_GO.
+    more_modules = ()
+
     def setUp(self):
         self.package, self.wan = build_package(self), Network(self, "198.51.100")
-        self.internet = Internet(self, self.wan, MODULES)
+        self.internet = Internet(self, self.wan, MODULES | dict(self.more_modules))
         self.images = {name: self.internet.add_image(name) for name in (DOCKER_IMAGE, CONTAINERD_IMAGE)}
         self.site = ShopNetwork(self, self.wan)
         self.client = self.boot("till", self.site)
@@ -165,5 +168,6 @@ class SiteCache(SiteTutorial):
     def assert_crossed_once(self):
         downloads = self.internet.downloads()
         self.assertEqual([path for path, count in downloads.items() if count > 1], [])
-        self.assertEqual(sum(path.endswith(".zip") for path in downloads), 3)
-        self.assertIn(self.received_bytes(), range(PULLED_BYTES, PULLED_BYTES + FILE_SIZE))
+        self.assertEqual(sum(path.endswith(".zip") for path in downloads), 3 + len(self.more_modules))
+        pulled = PULLED_BYTES + len(self.more_modules) * FILE_SIZE
+        self.assertIn(self.received_bytes(), range(pulled, pulled + FILE_SIZE))

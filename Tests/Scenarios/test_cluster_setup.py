@@ -1,4 +1,4 @@
-"""One command on each machine, or one file on all of them, makes a cluster (docs/manual-setup.md)."""
+"""One command on each machine, or one file on all of them, makes a cluster (docs/clusters.md)."""
 
 import json
 import os
@@ -87,7 +87,7 @@ class Machines(Scenario):
 
     def test_the_example_file_on_all_machines(self):
         example = "".join(re.findall(r"(?m)^#   (.*\n)", (ROOT / "cluster.example.toml").read_text().partition("\n\n")[0]))
-        self.assertIn(example, (ROOT / "docs/manual-setup.md").read_text().replace("\n\n[cluster]", "\n[cluster]"))
+        self.assertIn(example, (ROOT / "docs/clusters.md").read_text().replace("\n\n[cluster]", "\n[cluster]"))
         file = self.node().folder / "join.token"
         text = example.replace("10.0.0.", "10.9.0.1").replace("/etc/edgenode/join.token", str(file))
         self.host()

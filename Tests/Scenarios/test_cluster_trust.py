@@ -1,4 +1,4 @@
-"""Who is granted the trust of a zone, and what an existing cluster must do to get it (docs/manual-setup.md)."""
+"""Who is granted the trust of a zone, and what an existing cluster must do to get it (docs/clusters.md)."""
 
 import base64
 import json

@@ -104,12 +104,13 @@ class Recipes(Installed):
         edge.connect(second)
         for machine in edge, second:
             machine.run("sudo apt install -y ./edgenode_*.deb")
-        token = re.search(r"echo (\S+) ", edge.run(recipe("docs/manual-setup.md", "Create a cluster")))[1]
-        self.assertIn("met 1 member: edge", second.run(recipe("docs/manual-setup.md", "Create a cluster", 1).replace("JOIN_TOKEN", token)))
+        create, join = (recipe("docs/clusters.md", "Join with one command on each machine", index) for index in (0, 1))
+        token = re.search(r"echo (\S+) ", edge.run(create))[1]
+        self.assertIn("met 1 member: edge", second.run(join.replace("JOIN_TOKEN", token)))
         wait_until(lambda: "alive" in edge.run("sudo edgenode peers"), "the nodes meet")
         edge.run("sudo edgenode tls init")
         wait_until(lambda: "second.internal" in second.run("sudo edgenode tls show", check=False), "the member has a certificate")
-        self.assertIn("1 other member confirmed", edge.run(recipe("docs/manual-setup.md", "Rotate a cluster's keys")))
+        self.assertIn("1 other member confirmed", edge.run(recipe("docs/clusters.md", "Rotate a cluster's keys")))
 
         key = second.run("sudo edgenode key")
         second.run(recipe("docs/install.md", "Move the data directory"))
@@ -120,8 +121,8 @@ class Recipes(Installed):
         package = build_package(self)
         office, shop = self.machine("edge", package), self.machine("second", package)
         office.connect(shop)
-        steps = recipe("docs/manual-setup.md", "Connect to a parent by hand")
-        at_office, at_shop, restart = steps.replace("hq.example", "edge").split("\n\n")[:3]
+        steps = (recipe("docs/parents.md", "Connect to a parent by hand", index) for index in range(3))
+        at_office, at_shop, restart = (step.replace("hq.corp.example", "edge") for step in steps)
         for machine, text in (office, at_office), (shop, at_shop):
             machine.run("apt install -y ./edgenode_*.deb && cat >>/etc/edgenode/cluster.toml\n" + restart, text + "\n")
         wait_until(lambda: "second" in office.run("sudo edgenode fleet"), "the site reports")

@@ -3,27 +3,22 @@
 import re
 from pathlib import Path
 
+from harness import wait_until
+from machines import recipe
 from requirements import LATEST, needs_latest
-from site_cache import SiteCache, set_firewall
+from site_cache import SiteCache, module, set_firewall
 from site_tutorial import PIN, in_parallel
 from tutorials import Tutorial
 
 
 class Cluster(SiteCache):
-    def create_cluster(self):
+    def install_nodes(self):
         self.tutorial = Tutorial("three-machines")
         in_parallel(self.install, self.nodes)
-        output = self.tutorial.run(self.nodes[0].run, "Create the cluster")
-        self.values = {f"NODE_{number}": node.address for number, node in enumerate(self.nodes, 1)}
-        self.values["JOIN_TOKEN"] = re.search(r"echo (\S+) \|", output)[1]
-
-    def join(self, node):
-        return self.tutorial.run(node.run, "Join the other machines", 0, self.values)
 
     def configure_client(self):
         self.wait_for_members()
-        for index in 0, 1:
-            self.tutorial.run(self.client.run, "Point the client at the nodes", index, self.values)
+        self.tutorial.run(self.client.run, "Point the client at the nodes")
         # The general script skips a containerd that only docker uses.
         urls = "&".join(f"url=http://{node.address}:4890" for node in self.nodes)
         self.client.run(f"curl -fsS 'http://{self.nodes[0].address}:4890/client-config/containerd?{urls}' | sh")
@@ -32,33 +27,48 @@ class Cluster(SiteCache):
 class ThreeMachines(Cluster):
     """Follows docs/tutorials/three-machines.md."""
 
+    more_modules = (("github.com/google/uuid@v1.6.0", module("github.com/google/uuid", {"uuid.go": "package uuid\n"})),)
+
+    def in_project(self, commands):
+        return self.client.run(f"cd hello\n{commands}")
+
     def test_each_survivor_serves_real_clients_during_an_outage(self):
-        self.create_cluster()
-        first, *others = self.nodes
-        for node in others:
-            self.join(node)
+        self.install_nodes()
+        first, second, third = self.nodes
+        self.tutorial.run(first.run, "Create the cluster")
+        for node in second, third:
+            node.put("join.token", first.get("join.token"))
+        in_parallel(lambda node: self.tutorial.run(node.run, "Start the nodes with a seed list", 0), self.nodes)
         self.configure_client()
-        self.tutorial.run(first.run, "Join the other machines", 1)
+        self.tutorial.run(first.run, "Start the nodes with a seed list", 1)
         self.use_only(first)
-        self.tutorial.run(self.client.run, "Pull an image", 0)
+        self.tutorial.run(self.client.run, "Pull an image and a module", 0)
         self.fill_through_first_node()
-        self.tutorial.run(first.run, "Pull an image", 1)
+        self.tutorial.run(first.run, "Pull an image and a module", 1)
 
         self.site.cut_link()
+        set_firewall(self.client)
+        self.tutorial.run(self.in_project, "Pull the cable", 1)
+        first.run("ip link set eth0 down")
+        self.lose(first)
+        wait_until(lambda: re.search("edge1 .* dead", second.run("edgenode peers")), "edge2 misses edge1", 120)
+        self.tutorial.run(second.run, "Lose a node", 0)
+        self.tutorial.run(self.in_project, "Lose a node", 1)
+        first.run(f"ip link set eth0 up && ip route add default via {self.site.prefix}.254")
+        self.bring_back(first)
         self.assert_survives_each_loss()
 
-        set_firewall(self.client)
-        for index, machines in enumerate([self.nodes, [first], [self.client]]):
-            for machine in machines:
-                self.tutorial.run(machine.run, "Pull during an outage", index)
-        first.run("systemctl start edgenode")
         self.site.restore_link()
-        self.assert_serves(self.nodes[1])
+        self.assert_serves(second)
+        for node in self.nodes:
+            self.tutorial.run(node.run, "Pull the cable", 0)
+        self.tutorial.run(self.in_project, "Pull the cable", 1)
         self.assert_crossed_once()
 
         set_firewall(self.client)
-        self.tutorial.run(self.client.run, "Clean up", 0, self.values)
-        in_parallel(lambda node: self.tutorial.run(node.run, "Clean up", 1), self.nodes)
+        self.tutorial.run(self.client.run, "Clean up", 0)
+        for index in 1, 2:
+            in_parallel(lambda node, index=index: self.tutorial.run(node.run, "Clean up", index), self.nodes)
         self.tutorial.assert_finished()
 
 
@@ -87,14 +97,16 @@ class EnrolledSite(SiteCache):
 @needs_latest
 class MixedVersions(Cluster):
     def test_a_node_of_the_last_release_shares_content_and_does_not_hinder_copies(self):
-        self.create_cluster()
+        self.install_nodes()
         first, second, older = self.nodes
-        self.join(second)
+        create, join = (recipe("docs/clusters.md", "Join with one command on each machine", index) for index in (0, 1))
+        token = re.search(r"echo (\S+) \|", first.run(create))[1]
+        second.run(join.replace("JOIN_TOKEN", token))
         older.put("older", Path(LATEST).read_bytes())
         older.run(f"""
             install older /usr/bin/edgenode && rm older
             printf '[node]\\nlisten = ["0.0.0.0:4890"]\\n' >/etc/edgenode/conf.d/lan.toml
-            echo {self.values["JOIN_TOKEN"]} | edgenode join - && systemctl start edgenode""")
+            echo {token} | edgenode join - && systemctl start edgenode""")
         self.configure_client()
         # The older node cannot report on its content, and has none yet.
         self.fill_through_first_node(unknown=["edge3"])
