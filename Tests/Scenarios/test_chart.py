@@ -139,7 +139,7 @@ class Chart(unittest.TestCase):
         self.assertEqual(self.settings(distribution="k3s")["store"]["minimum_free"], "10%")
 
     def test_the_manual_lists_every_host_path_of_the_sidecar(self):
-        section = (ROOT / "docs/kubernetes.md").read_text().split("### Host directories")[1].split("\n#")[0]
+        section = (ROOT / "docs/reference/kubernetes.md").read_text().split("### Host directories")[1].split("\n#")[0]
         rows = re.findall(r"(?m)^\| `(\w+)` \|(.*?)\|(.*?)\|", section)[1:]
         schema = json.loads((CHART / "values.schema.json").read_text())
         self.assertEqual([row[0] for row in rows], schema["properties"]["distribution"]["enum"])
