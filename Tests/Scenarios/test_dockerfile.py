@@ -82,7 +82,7 @@ class Builds(unittest.TestCase):
         loaded = re.search(r"localhost/edgenode:[\w.-]+", self.machine.run(f"{engine} load -i dist/edgenode-image_*"))[0]
         self.build("windows", recipe(*GUIDE))
         self.assertEqual(self.packaged_program("windows"), first)
-        self.build("archive", recipe(*GUIDE, 1))
+        self.build("archive", recipe("docs/reference/installation.md", "Builds with docker or podman"))
         self.assertEqual(self.packaged_program("archive"), first)
 
         self.build("clone", "docker build -t edgenode ." if engine == "docker" else "podman build --format docker -t edgenode .")

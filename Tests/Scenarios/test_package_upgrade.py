@@ -10,6 +10,7 @@ from networks import Network, ShopNetwork
 from requirements import OLDER, needs_older, needs_root, needs_tools
 
 PAGE = "docs/upgrade.md"
+OLDER_VERSIONS = "docs/reference/older-versions.md"
 OFFICE = "hq.corp.example:4890"
 CONFIGURE = "cat >>/etc/edgenode/cluster.toml"
 OFFICE_SETTINGS = """
@@ -143,9 +144,9 @@ class FleetUpgrade(unittest.TestCase):
 
         wait_until(lambda: versions() == [version_of(self.new)] * 2, "the sites report the new version")
         self.office.run(recipe(PAGE, "Upgrade a head office and its sites"))
-        self.assertIn("adopted 2 sites", self.office.run(recipe(PAGE, "After an upgrade from 0.3.0")))
+        self.assertIn("adopted 2 sites", self.office.run(recipe(OLDER_VERSIONS, "After an upgrade from 0.3.0")))
         if self.office in second:
-            self.sites[0].run(recipe(PAGE, "After an upgrade from 0.3.0", 1))
+            self.sites[0].run(recipe(OLDER_VERSIONS, "After an upgrade from 0.3.0", 1))
         wait_until(lambda: "inherited  shop-oslo.internal" in self.office.run("sudo edgenode tls grants"), "the member keeps its name")
         self.release()
         self.assertEqual([site["state"] for site in self.fleet()], ["ok", "ok"], self.fleet())

@@ -122,7 +122,7 @@ class EnrolledUpgrade(SiteTutorial):
 
         # The steps after the upgrade: Oslo's CA key moves to the head office, and each till runs the clients' command again.
         oslo = self.shops[0]
-        move, doctor, show = recipe(PAGE, "Move a site's CA key to the head office").splitlines()
+        move, doctor, show = recipe("docs/reference/older-versions.md", "Move a site's CA key to the head office").splitlines()
         self.assertIn("site CA", oslo.nodes[0].run(doctor, check=False))
         served = "curl -fsSk https://127.0.0.1:4890/client-config/ca.crt"
         shared = oslo.nodes[0].run(served)

@@ -1,0 +1,70 @@
+"""Runs the examples of docs/monitoring.md."""
+
+import json
+import re
+from functools import partial
+
+from chapters import ChapterScenario
+from harness import wait_until
+from site_cache import DOCKER_IMAGE
+
+
+class Monitoring(ChapterScenario):
+    def pull(self, machine):
+        image = self.images[DOCKER_IMAGE].images["amd64"]
+        for path in "manifests/1.27", f"manifests/{image.digest}", *(f"blobs/{digest}" for digest in image.blobs):
+            machine.run(f"curl -fsS -o /dev/null -H 'Accept: */*' http://127.0.0.1:4890/v2/library/nginx/{path}")
+
+    def test_the_chapter(self):
+        chapter = self.chapter("monitoring")
+        self.check_one_node(chapter)
+        self.check_a_site(chapter)
+
+    def check_one_node(self, chapter):
+        machine = self.machine("cache")
+        may_fail = partial(machine.run, check=False)
+        self.configure(machine, "store", '[store]\ncapacity = "20 GiB"\n')
+        machine.run("systemctl start edgenode")
+        for _ in range(4):
+            self.pull(machine)
+        chapter.eventually(machine.run, "Monitor nodes and sites")
+        chapter.run(machine.run, "Collect metrics and logs")
+        chapter.eventually(machine.run, "Collect metrics and logs", 1)
+
+        machine.run("layers=(/var/lib/edgenode/store/blobs/sha256/*/*) && printf XXXX | dd of=${layers[0]} conv=notrunc")
+        chapter.run(may_fail, "Disk trouble")
+        chapter.eventually(may_fail, "Problems and alarms", 2)
+
+        self.configure(machine, "store", '[store]\nreserved_free = "1000 TiB"\n')
+        machine.run("edgenode reload && ! edgenode warm redis:7")
+        chapter.eventually(machine.run, "Problems and alarms")
+        chapter.eventually(machine.run, "Problems and alarms", 1)
+        chapter.run(may_fail, "Troubleshoot")
+
+        machine.run("iptables -I OUTPUT -p tcp --dport 443 -j REJECT")
+
+        def pull_and_ask(commands):
+            may_fail("edgenode warm alpine:3")
+            return machine.run(commands)
+
+        chapter.eventually(pull_and_ask, "Find out why a pull failed")
+        machine.stop()
+
+    def check_a_site(self, chapter):
+        office, site = self.machine("hq"), self.site()
+        office.run("edgenode setup --name hq.corp.example")
+        token = json.loads(office.run("edgenode site add shop-oslo --json"))["token"]
+        first, second = self.machine("oslo-1", site), self.machine("oslo-2", site)
+        for machine in first, second:
+            machine.run("edgenode join - --start", token)
+        self.pull(first)
+        chapter.eventually(office.run, "Monitor nodes and sites", 1)
+        wait_until(lambda: re.search(r"100 % of .* and 100 % of", first.run("edgenode status")), "the image is on both nodes")
+        chapter.eventually(first.run, "Check what survives an outage")
+
+        def in_any_order(commands):
+            return first.run(commands).replace("oslo-1 (default), oslo-2 (default)", "oslo-2 (default), oslo-1 (default)")
+
+        chapter.eventually(in_any_order, "Check what survives an outage", 1)
+        for index in 0, 1:
+            chapter.eventually(partial(office.run, check=False), "Diagnose a site from the head office", index)
