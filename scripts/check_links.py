@@ -50,6 +50,10 @@ def problems(root: Path) -> Iterator[str]:
         for link, target, fragment in links(page):
             if not exists(target, fragment):
                 yield f"{page.relative_to(root)}: broken link {link}"
+    for page in [root / "README.md", *manual]:
+        for link, target, _ in links(page):
+            if target.is_relative_to(root / "Sources") and page != root / "docs/architecture.md":
+                yield f"{page.relative_to(root)}: links to {link}; move what users need to docs/reference"
     listed = {index, *(target for _, target, _ in links(index))}
     yield from (f"{page.relative_to(root)}: not listed in docs/README.md" for page in manual if page not in listed)
     if designs := [page for page in root.glob("Sources/*/*.md") if page.name != "README.md"]:

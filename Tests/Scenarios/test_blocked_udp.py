@@ -1,4 +1,4 @@
-"""Members that reach each other only over TCP still share content (Sources/Node/cluster.md)."""
+"""Members that reach each other only over TCP still share content (docs/reference/clusters.md)."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""The files of a client's users cannot hold up root's setup, refresh or uninstall (Sources/Node/clients.md, "Users' files")."""
+"""The files of a client's users cannot hold up root's setup, refresh or uninstall (docs/reference/client-script.md, "Users' files")."""
 
 import time
 

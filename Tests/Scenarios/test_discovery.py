@@ -1,4 +1,4 @@
-"""Nodes on one switch find each other at new addresses, and forget members that have gone (Sources/Node/cluster.md)."""
+"""Nodes on one switch find each other at new addresses, and forget members that have gone (docs/reference/clusters.md)."""
 
 import ctypes
 import hashlib

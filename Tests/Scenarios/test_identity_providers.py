@@ -1,4 +1,4 @@
-"""The whole login at mocks of common providers, and at a real one (docs/access.md#provider-recipes)."""
+"""The whole login at mocks of common providers, and at a real one (docs/reference/single-sign-on.md#provider-recipes)."""
 
 import json
 import re

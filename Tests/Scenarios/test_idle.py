@@ -1,4 +1,4 @@
-"""An idle node sleeps (Sources/Node/resources.md, "An idle node")."""
+"""An idle node sleeps (docs/reference/resources.md, "An idle node")."""
 
 import contextlib
 import re

@@ -1,4 +1,4 @@
-"""A peer in another zone fails in the middle of a blob, and the upstream sends the rest (Sources/Node/cluster.md)."""
+"""A peer in another zone fails in the middle of a blob, and the upstream sends the rest (docs/reference/clusters.md)."""
 
 import json
 import random

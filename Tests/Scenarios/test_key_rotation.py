@@ -1,4 +1,4 @@
-"""Rotating the cluster's keys, and leaving a cluster (Sources/Node/cluster.md)."""
+"""Rotating the cluster's keys, and leaving a cluster (docs/reference/clusters.md)."""
 
 import shutil
 import signal

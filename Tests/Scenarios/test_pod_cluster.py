@@ -1,4 +1,4 @@
-"""Nodes form a cluster through a Secret of a real kube-apiserver, with the chart's permissions (Sources/Node/cluster.md)."""
+"""Nodes form a cluster through a Secret of a real kube-apiserver, with the chart's permissions (docs/reference/clusters.md)."""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""Private modules and verified logins at every node of a zone (Sources/Node/cluster.md, Sources/Security/access.md)."""
+"""Private modules and verified logins at every node of a zone (docs/reference/clusters.md, Sources/Security/access.md)."""
 
 import json
 import subprocess

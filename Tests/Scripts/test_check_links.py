@@ -32,6 +32,7 @@ class CheckLinks(unittest.TestCase):
         for name, text, message in [
             ("README.md", "[b](docs/b.md)", "broken link docs/b.md"),
             ("README.md", "[a](docs/how-to/a.md#comment)", "broken link docs/how-to/a.md#comment"),
+            ("README.md", "[a](Sources/A.swift)", "links to Sources/A.swift; move what users need to docs/reference"),
             ("docs/b.md", "# B", "not listed in docs/README.md"),
             ("Sources/B/design.md", "# B", "not listed in docs/architecture.md"),
             ("Sources/A.swift", "// Sources/B/gone.md", "broken citation Sources/B/gone.md"),

@@ -1,0 +1,19 @@
+"""Each chapter of the manual shows output, and a scenario checks that output."""
+
+import re
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+COMMAND_WITH_OUTPUT = re.compile(r"(?ms)^```sh\n(?:(?!^```).)*^```\n\n```text\n")
+WITHOUT_EXAMPLES = {"README", "architecture", "benchmarks", "glossary", "releases"}
+
+
+class Manual(unittest.TestCase):
+    def test_the_output_in_each_chapter_is_tested(self):
+        scenarios = "".join(path.read_text() for path in ROOT.glob("Tests/Scenarios/test_manual_*.py"))
+        tested = set(re.findall(r'self\.chapter\("([\w-]+)"\)', scenarios))
+        pages = {page.stem: page.read_text() for page in ROOT.glob("docs/*.md")}
+        with_output = {name for name, text in pages.items() if COMMAND_WITH_OUTPUT.search(text)}
+        self.assertEqual(with_output, set(pages) - WITHOUT_EXAMPLES)
+        self.assertEqual(tested, with_output)
