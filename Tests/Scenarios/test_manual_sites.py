@@ -55,7 +55,8 @@ class Sites(ChapterScenario):
 
     def join(self, output):
         self.page.run(self.shop.run, "Add a site", 1, token_in(output))
-        wait_until(lambda: re.search(r"(?m)^shop-oslo +ok", self.office.run("edgenode fleet", check=False)), "the shop reports")
+        accepted = "the head office accepts this node"
+        wait_until(lambda: accepted in self.shop.run("edgenode doctor", check=False), accepted)
 
     def deliver_an_image(self):
         page, office = self.page, self.office
