@@ -27,7 +27,8 @@ VARYING = re.compile(
 
 
 def stable(text):
-    return VARYING.sub("0", text)
+    """An HTTP status becomes a word, so that it is compared."""
+    return VARYING.sub("0", re.sub(r"(?<=HTTP/1.1 )\d{3}", r"status_\g<0>", text))
 
 
 class Chapter(Tutorial):
