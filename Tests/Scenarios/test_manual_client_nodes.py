@@ -11,10 +11,12 @@ class ClientNodes(ChapterScenario):
     def test_the_examples(self):
         self.page, shop = self.chapter("client-nodes"), self.site()
         self.office, self.node, self.till = self.machine("hq"), self.machine("oslo-1", shop), self.machine("till-1", shop)
+        self.internet.names["docker.io"] = self.internet.address
         self.office.run("edgenode setup --name hq.corp.example")
         self.node.run(re.search(r"echo \S+ \| sudo edgenode join -", self.office.run("edgenode site add shop-oslo"))[0])
         self.join()
         self.run_a_release()
+        self.pull_without_dns(shop)
         self.pull_without_the_site()
         self.leave()
 
@@ -39,6 +41,14 @@ class ClientNodes(ChapterScenario):
         page.eventually(office.run, SEE, 0)
         page.eventually(self.node.run, SEE, 1)
         page.eventually(office.run, "Settings, logs and upgrades")
+
+    def pull_without_dns(self, shop):
+        """A single lookup would outlast the pull's limit."""
+        self.till.run("echo 'options timeout:30 attempts:5' >>/etc/resolv.conf && docker rmi nginx:1.27 && systemctl restart docker")
+        shop.cut_link()
+        self.till.run("timeout 28 docker pull nginx:1.27")
+        shop.restore_link()
+        self.till.run("sed -i /^options/d /etc/resolv.conf")
 
     def pull_without_the_site(self):
         page, till = self.page, self.till

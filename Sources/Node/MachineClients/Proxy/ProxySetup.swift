@@ -95,7 +95,7 @@ struct ProxySetup {
     /// Whether dockerd looks up the name `docker.io` before it asks its mirror.
     private var resolvesDockerHub: Bool {
         let version = (try? machine.run(["dockerd", "--version"], within: .seconds(30))) ?? ""
-        return (23...27).contains(version.split { !$0.isNumber }.first.flatMap { Int($0) } ?? 0)
+        return (20...27).contains(version.split { !$0.isNumber }.first.flatMap { Int($0) } ?? 0)
     }
 
     /// The node and each `hosts.toml` must learn at once of a CA that the user adds. systemd does not watch subdirectories.
