@@ -42,8 +42,7 @@ class ComposeRelease(unittest.TestCase):
         output = self.office.run("edgenode setup --name edge.corp.example")
         self.office.run(re.search(r"curl .*\| sudo sh", output)[0])
         self.office.run(f"docker login -u ci {HOST} --password-stdin", stdin=re.search(r"token +(edgenode_\S+)", output)[1])
-        output = self.shop.run(re.search(r"echo \S+ \| sudo edgenode join -", self.office.run("edgenode site add shop-oslo"))[0])
-        self.shop.run(re.search(r"curl .*\| sudo sh", output)[0])
+        self.joined = self.shop.run(re.search(r"echo \S+ \| sudo edgenode join -", self.office.run("edgenode site add shop-oslo"))[0])
 
     def release(self, version, command, prefix=f"{HOST}/site"):
         """Builds an image with a shell, and returns the output of the manual's commands for CI."""
@@ -63,6 +62,7 @@ class ComposeRelease(unittest.TestCase):
 
     @needs_tools("clients/usr/bin/docker-registry")
     def test_a_stack_from_the_registry_of_the_company_runs(self):
+        self.shop.run(re.search(r"curl .*\| sudo sh", self.joined)[0])
         self.office.run(f"echo {self.office.address} {REGISTRY} >>/etc/hosts")
         start_registry(self.office, self.office.address, [REGISTRY], [self.office], has_login=True)
         self.office.run(f"systemctl restart docker edgenode && docker login -u edge --password-stdin {REGISTRY}", PASSWORD)
@@ -73,6 +73,7 @@ class ComposeRelease(unittest.TestCase):
         self.assertEqual(self.healthy_images(), [f"{REGISTRY}/retail/till:1"])
 
     def test_a_crashing_build_stops_at_the_canary(self):
+        self.shop.run("edgenode clients configure")
         self.shop.run(step("Install the runner"))
         wait_until(lambda: "waiting for revisions" in self.shop.run("journalctl -u edgenode-run@till"), "the runner starts")
         self.assertRegex(self.release(1, WORKING), "released\n$", self.shop.run("journalctl -u edgenode-run@till"))

@@ -231,6 +231,8 @@ class Recipe(RuleScenario):
         self.create()
         for page, heading in ("docs/rollouts.md", "Install the runner"), ("docs/client-nodes.md", "Run releases on client nodes"):
             program = recipe(page, heading).split("<<'END'\n")[1].split("\nEND")[0]
+            # This node has no certificate.
+            program = "\n".join(line for line in program.splitlines() if "SSL_CERT_FILE" not in line)
             program = program.replace("site/stack", APP).replace("localhost:4890", f"127.0.0.1:{shop.port}")
             runner = start_runner(self, shop, script=f"PATH=$PWD:$PATH\n{program}")
             self.assert_succeeds(self.wait(shop, "--run"))
