@@ -12,7 +12,7 @@ struct FirstSeenLogTests {
 
     init() throws { directory = try TemporaryDirectory() }
 
-    /// Returns a record in the format of Sources/ChunkStore/store-format.md.
+    /// Returns a record in the format of Sources/Security/state-formats.md.
     private func record(_ name: String, _ time: Int) -> [UInt8] {
         Array(Digest(of: name.utf8).bytes.prefix(16)) + withUnsafeBytes(of: time.bigEndian) { [UInt8]($0) }
     }

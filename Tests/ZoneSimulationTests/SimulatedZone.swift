@@ -133,7 +133,7 @@ final class SimulatedZone {
         rolledBack.insert(tag)
     }
 
-    /// At most one clock is wrong at a time, as "The order of answers" in Sources/Node/cluster.md requires.
+    /// At most one clock is wrong at a time, as "The order of answers" in docs/reference/clusters.md requires.
     private func reboot(_ node: SimulatedNode) {
         let mayBeWrong = nodes.allSatisfy { $0 === node || $0.clockError == 0 }
         node.reboot(at: time, clockError: mayBeWrong && pick(2) == 0 ? Self.clockErrors[pick(3)] : 0)

@@ -4,7 +4,7 @@ import HTTPFront
 import PeerExchange
 import Support
 
-/// The questions that members ask each other about client nodes (Sources/Gossip/wire-formats.md, "Client nodes").
+/// The questions that members ask each other about client nodes (Sources/Fleet/wire-formats.md, "Client nodes").
 /// A member of release 0.5.0 or earlier answers none of them.
 package enum PeerClientQuery {
     package static let path = "/api/v1/clients/member"

@@ -7,7 +7,7 @@ import NodeEnvironment
 import Support
 import Workloads
 
-/// Keeps the keys of a head office's pods in a Kubernetes Secret (Sources/ChunkStore/store-format.md), so that all pods
+/// Keeps the keys of a head office's pods in a Kubernetes Secret (Sources/Fleet/state-formats.md), so that all pods
 /// present one CA and one pin, and a pod with a new volume is the same node as before. It blocks, and no node may be running.
 package struct HeadOfficeKeys {
     private struct Secret: Codable {

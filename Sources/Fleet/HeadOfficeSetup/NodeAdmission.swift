@@ -7,7 +7,7 @@ import NodeConfig
 import NodeEnvironment
 import Support
 
-/// Everything that a new head office node gets for its token (Sources/Gossip/wire-formats.md). It contains secrets.
+/// Everything that a new head office node gets for its token (Sources/Fleet/wire-formats.md). It contains secrets.
 package struct NodeAdmission: Codable, Sendable {
     package struct Request: Codable, Sendable {
         let key: String

@@ -4,7 +4,7 @@ import Glibc
 import NodeEnvironment
 import Support
 
-/// The tokens for further head office nodes, in `head-office.json` (Sources/ChunkStore/store-format.md).
+/// The tokens for further head office nodes, in `head-office.json` (Sources/Fleet/state-formats.md).
 ///
 /// The file is neither replicated nor backed up, so no merge or restore can bring back a used or revoked token.
 package struct NodeInvitations: Codable, Sendable, Equatable {

@@ -12,7 +12,7 @@ import Support
 
 /// Lists and revokes the tokens of `edgenode setup --add-node`, at this node and at the other head office nodes.
 package struct NodeTokenService: NodeTokenRegistry {
-    /// A node's response to a peer (Sources/Gossip/wire-formats.md).
+    /// A node's response to a peer (Sources/Fleet/wire-formats.md).
     private struct Reply: Codable, Sendable {
         let tokens: [SiteListing.Token]
         let revocation: NodeTokenRevocation?

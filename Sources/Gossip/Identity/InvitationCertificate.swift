@@ -3,7 +3,7 @@ import Support
 import struct FoundationEssentials.Date
 
 /// A certificate in which the root grants cluster membership to the holder of an invitation's key
-/// (Sources/Node/cluster.md).
+/// (docs/reference/clusters.md).
 public struct InvitationCertificate: Hashable, Sendable {
     static let kind: UInt8 = 1
 

@@ -3,7 +3,7 @@ import Support
 import struct FoundationEssentials.Date
 
 /// A node's proof of membership: an invitation signed by the root, and the node's key signed with the
-/// invitation's key (Sources/Node/cluster.md). With the root key they form a chain of three.
+/// invitation's key (docs/reference/clusters.md). With the root key they form a chain of three.
 public struct NodeCertificate: Hashable, Sendable {
     static let kind: UInt8 = 2
     /// The maximum encoded size in bytes.

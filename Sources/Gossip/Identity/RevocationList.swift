@@ -3,7 +3,7 @@ import Support
 import struct FoundationEssentials.Date
 
 /// A list of revoked invitations and keys, signed by the root. A list with a higher number replaces one with
-/// a lower number (Sources/Node/cluster.md).
+/// a lower number (docs/reference/clusters.md).
 public struct RevocationList: Hashable, Sendable {
     /// The maximum number of serials and keys in one list.
     public static let entryLimit = 4096

@@ -2,7 +2,7 @@ import Support
 
 import struct FoundationEssentials.Date
 
-/// Decides whether a node is a cluster member, and keeps the state that the decision needs (Sources/Node/cluster.md).
+/// Decides whether a node is a cluster member, and keeps the state that the decision needs (docs/reference/clusters.md).
 /// It is a pure value: callers pass in all inputs.
 public struct Trust: Sendable {
     /// The attributes of an admitted node.

@@ -1,7 +1,7 @@
 import struct FoundationEssentials.Date
 
 /// Admission of members, based on certified records from any sender and on revocation lists
-/// (Sources/Node/cluster.md).
+/// (docs/reference/clusters.md).
 extension ClusterView {
     /// The grace period, in seconds, in which a node that used a multi-use invitation just before its
     /// deadline can contact other members.

@@ -1,6 +1,6 @@
 import Support
 
-/// Decides when this node broadcasts a beacon: while a member of its zone is missing (Sources/Node/cluster.md).
+/// Decides when this node broadcasts a beacon: while a member of its zone is missing (docs/reference/clusters.md).
 struct BeaconSender: Sendable {
     private static let backoff = Backoff(initial: .seconds(1), maximum: .seconds(10))
     /// After this many rounds, or about a quarter of an hour, the pause grows to `slowPause`. A node that starts or

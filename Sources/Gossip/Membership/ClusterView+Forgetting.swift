@@ -1,4 +1,4 @@
-/// Which members are short-lived, and when they are forgotten (Sources/Node/cluster.md).
+/// Which members are short-lived, and when they are forgotten (docs/reference/clusters.md).
 extension ClusterView {
     private static let forgottenAfter = Duration.seconds(86_400)
     /// Applies if the member's history is incomplete.

@@ -1,6 +1,6 @@
 import Support
 
-/// Chooses the dead members to contact (Sources/Node/cluster.md). Each member's pause grows with its absence. A
+/// Chooses the dead members to contact (docs/reference/clusters.md). Each member's pause grows with its absence. A
 /// round has separate places for permanent and short-lived members, so the number of dead members affects neither
 /// the traffic nor how soon a member that has just gone is found again.
 struct RetrySchedule: Sendable {

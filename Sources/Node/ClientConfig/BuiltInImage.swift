@@ -1,7 +1,7 @@
 import OCI
 import Support
 
-/// The empty image that the client script pulls as a check (Sources/Node/clients.md#the-final-check). Every tag
+/// The empty image that the client script pulls as a check (docs/reference/client-script.md#the-final-check). Every tag
 /// refers to the same index. Like a real image, it has a BuildKit attestation for each platform.
 package struct BuiltInImage: Sendable {
     package struct Content: Sendable {

@@ -6,7 +6,7 @@ import RegistryCore
 import Support
 import Synchronization
 
-/// The node's side of the client script's final check (Sources/Node/clients.md#the-final-check). It serves a
+/// The node's side of the client script's final check (docs/reference/client-script.md#the-final-check). It serves a
 /// built-in image and Go module from memory, and tells the script whether a client has requested a tag. A successful
 /// pull alone would not show that, because the client may have fallen back to a head office, which has the image too.
 package final class PullCheck: Sendable {

@@ -4,7 +4,7 @@ import NodeConfig
 import OCI
 import Support
 
-/// The data from which a client at an enrolled site refreshes its settings (Sources/Gossip/wire-formats.md, "Client
+/// The data from which a client at an enrolled site refreshes its settings (Sources/Node/wire-formats.md, "Client
 /// refresh data"). `refresh-data.awk` reads it, and rejects all of it if one line is invalid.
 package struct RefreshData: Sendable {
     package static let path = ClientSetupInfo.path + "/refresh"

@@ -3,7 +3,7 @@ import Glibc
 import Problems
 import Support
 
-/// What a client node saves when it joins a site or a cluster (Sources/ChunkStore/store-format.md).
+/// What a client node saves when it joins a site or a cluster (Sources/Fleet/state-formats.md).
 package struct ClientEnrollment: Codable, Sendable, Equatable {
     /// The paths in `client/` of a data directory.
     package struct Files: Sendable {

@@ -3,7 +3,7 @@ import Routing
 import Upstream
 
 /// Combines sections to decide where content is fetched from. Parents serve everything that has no address
-/// of its own in the configuration (docs/manual-setup.md).
+/// of its own in the configuration (docs/reference/parents.md).
 extension NodeConfiguration {
     /// The parents as upstreams. Every component uses these values, so that they share one health state.
     package var parents: [Upstream] {

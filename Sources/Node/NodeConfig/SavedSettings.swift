@@ -1,7 +1,7 @@
 import FleetModel
 import Support
 
-/// What a node remembers about its distributed settings (Sources/Gossip/wire-formats.md).
+/// What a node remembers about its distributed settings (Sources/Fleet/wire-formats.md).
 package struct SavedSettings: Codable, Sendable, Equatable {
     /// Settings that were tried and not confirmed. This is saved before the trial, which a crash may end.
     package struct Failure: Codable, Sendable, Equatable {

@@ -3,7 +3,7 @@ import Glibc
 import Problems
 import Support
 
-/// What a node saves when it joins a site (Sources/ChunkStore/store-format.md). The other files in `site/` are derived from
+/// What a node saves when it joins a site (Sources/Fleet/state-formats.md). The other files in `site/` are derived from
 /// it.
 package struct SiteEnrollment: Codable, Sendable, Equatable {
     /// The paths in `site/` of a data directory.

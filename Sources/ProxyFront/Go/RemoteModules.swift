@@ -4,7 +4,7 @@ import GoProxyCore
 import Routing
 import Upstream
 
-/// Modules that other nodes host (docs/manual-setup.md).
+/// Modules that other nodes host (docs/clusters.md).
 package struct RemoteModules: Sendable {
     /// Modules hosted by a parent. They are private and requested only from the parents.
     let atParents: ModulePatterns

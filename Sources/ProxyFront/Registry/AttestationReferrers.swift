@@ -6,7 +6,7 @@ import RegistryCore
 import Support
 import Upstream
 
-/// Serves the tag `sha256-<hex>` of a stored BuildKit attestation (Sources/Cache/registry.md#referrers-of-attestations).
+/// Serves the tag `sha256-<hex>` of a stored BuildKit attestation (docs/reference/registries.md#referrers-of-attestations).
 ///
 /// docker 29 requests this tag during every pull. The pull fails on any error but 404, and if docker cannot fetch a
 /// signature that the response lists.

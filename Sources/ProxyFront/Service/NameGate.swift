@@ -42,7 +42,7 @@ package struct NameCheck: Sendable {
 }
 
 /// Checks a name with the parents before a cache miss sends it to an upstream, and rejects the request if no
-/// parent has ever reported its names (docs/manual-setup.md). Cache hits are not checked.
+/// parent has ever reported its names (docs/reference/parents.md). Cache hits are not checked.
 package struct NameGate: Responder {
     package enum Content: Sendable {
         case images(RegistryDirectory)

@@ -4,7 +4,7 @@ import NIOPosix
 import Support
 import Synchronization
 
-/// When the node first saw each version and tag (Sources/ChunkStore/store-format.md). If a record is lost, the age is
+/// When the node first saw each version and tag (Sources/Security/state-formats.md). If a record is lost, the age is
 /// counted again.
 package final class FirstSeenLog: Sendable {
     private struct State {

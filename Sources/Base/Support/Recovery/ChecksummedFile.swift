@@ -1,6 +1,6 @@
 import Glibc
 
-/// A file whose first line holds the checksum of the rest (Sources/ChunkStore/store-format.md). All methods block.
+/// A file whose first line holds the checksum of the rest (Sources/Node/state-formats.md). All methods block.
 struct ChecksummedFile: Sendable {
     let path: String
 

@@ -1,6 +1,6 @@
 import struct FoundationEssentials.Data
 
-/// The checksummed copy of a node's key, enrollment and learned names (Sources/ChunkStore/store-format.md). It holds each
+/// The checksummed copy of a node's key, enrollment and learned names (Sources/Node/state-formats.md). It holds each
 /// file whole, so it does not depend on their formats. All methods block.
 package struct IdentityRecord: Sendable, Equatable {
     private struct Stored: Codable {

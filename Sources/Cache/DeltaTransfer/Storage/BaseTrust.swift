@@ -1,4 +1,4 @@
-/// Decides which content may supply the chunks of a layer or zip (Sources/Cache/deltas.md, "Trust"). The sender learns
+/// Decides which content may supply the chunks of a layer or zip (docs/reference/bandwidth.md, "Private content and trust"). The sender learns
 /// which of the chunks the receiver has, and chooses which of them appear in the unverified output.
 struct BaseTrust: Sendable {
     let target: LayerName

@@ -5,7 +5,7 @@ import Support
 import Synchronization
 import Upstream
 
-/// The registries that a client node contacts itself while no node of its site answers (Sources/Node/client-nodes.md,
+/// The registries that a client node contacts itself while no node of its site answers (docs/reference/client-nodes.md,
 /// "Without the site's nodes").
 package final class DirectRegistries: Sendable {
     /// How long the request for a cached tag waits while the site is down. The first such request may spend all but

@@ -4,7 +4,7 @@ import PeerExchange
 import Support
 import Upstream
 
-/// Executes `StatementRules` for one name against the store and the peers (Sources/Node/cluster.md).
+/// Executes `StatementRules` for one name against the store and the peers (docs/reference/clusters.md).
 struct NameResolver: Sendable {
     enum Resolution: Sendable {
         case found(NamedContent, isStored: Bool)

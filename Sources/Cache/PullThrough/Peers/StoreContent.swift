@@ -4,7 +4,7 @@ import PeerExchange
 import Support
 import Synchronization
 
-/// Serves this node's cached and in-flight content to its peers (Sources/Node/cluster.md).
+/// Serves this node's cached and in-flight content to its peers (docs/reference/clusters.md).
 ///
 /// Public content is served to every peer. Private content is served only to peers with the private role, and
 /// only under its own name. Content that no checksum database has verified is never served.

@@ -9,7 +9,7 @@ package protocol NodeTokenRegistry: Sendable {
     func revoke(id: String) async -> (revocation: NodeTokenRevocation?, notes: [String])
 }
 
-/// The result of revoking a token of `edgenode setup --add-node` (Sources/Gossip/wire-formats.md).
+/// The result of revoking a token of `edgenode setup --add-node` (Sources/Fleet/wire-formats.md).
 package struct NodeTokenRevocation: Codable, Sendable {
     /// False if the token was revoked already.
     let changed: Bool

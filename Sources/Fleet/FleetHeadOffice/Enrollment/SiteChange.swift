@@ -48,7 +48,7 @@ package struct SiteChange: Codable, Sendable {
 
     package init(_ action: Action, _ name: String) { (self.action, self.name) = (action, name) }
 
-    /// The names of the inventory's fields that this change sets or unsets (Sources/ChunkStore/store-format.md).
+    /// The names of the inventory's fields that this change sets or unsets (Sources/Fleet/state-formats.md).
     var fieldNames: [String] {
         let labels = (labels ?? []) + (removeLabels ?? [])
         let hosts = (certificateNames ?? []) + (removeCertificateNames ?? [])

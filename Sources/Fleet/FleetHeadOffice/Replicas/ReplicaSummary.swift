@@ -1,4 +1,4 @@
-/// What a head office node tells the others about its state (Sources/Gossip/wire-formats.md).
+/// What a head office node tells the others about its state (Sources/Fleet/wire-formats.md).
 struct ReplicaSummary: Codable, Sendable {
     /// The digest of the inventory, in base64url.
     var inventory: String

@@ -1,7 +1,7 @@
 import Support
 
 /// The client nodes that one of a site's nodes vouches for, in the form in which they travel
-/// (Sources/Gossip/wire-formats.md).
+/// (Sources/Fleet/wire-formats.md).
 ///
 /// The list has an index and up to 64 pages. The index has the hash of each page, and the node's signed report has the
 /// hash of the index. Any node can therefore pass the parts on, and a change costs only the index and one page.

@@ -2,7 +2,7 @@ import Gossip
 import Problems
 import Support
 
-/// What one of a site's nodes says about a client node that has reported to it (Sources/Gossip/wire-formats.md).
+/// What one of a site's nodes says about a client node that has reported to it (Sources/Fleet/wire-formats.md).
 package struct ClientNodeState: Sendable, Equatable {
     /// In the order of their numbers.
     package enum Presence: Sendable, CaseIterable { case unknown, on, off }

@@ -78,7 +78,7 @@ package struct ClientNodeTable: Sendable {
     }
 }
 
-/// The file `fleet/client-nodes` (Sources/Gossip/wire-formats.md).
+/// The file `fleet/client-nodes` (Sources/Fleet/wire-formats.md).
 extension ClientNodeTable {
     private static let magic = Array("edgenode-client-nodes-v1\n".utf8)
 

@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// Issues and verifies the tokens and logins of client nodes (Sources/Gossip/wire-formats.md, "Client nodes").
+/// Issues and verifies the tokens and logins of client nodes (Sources/Fleet/wire-formats.md, "Client nodes").
 ///
 /// All its keys are derived from the secret of a site or cluster, so the members need no shared state.
 package struct ClientAuthority: Sendable {

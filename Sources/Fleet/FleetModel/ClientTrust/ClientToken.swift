@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// The text with which `edgenode join` makes a machine a client node (Sources/Gossip/wire-formats.md, "Client nodes").
+/// The text with which `edgenode join` makes a machine a client node (Sources/Fleet/wire-formats.md, "Client nodes").
 package struct ClientToken: Sendable, Equatable {
     package static let prefix = "edgenode-client-"
     package static let addressLimit = 8

@@ -1,4 +1,4 @@
-/// A record whose changeable properties merge as independent fields (Sources/ChunkStore/store-format.md).
+/// A record whose changeable properties merge as independent fields (Sources/Fleet/state-formats.md).
 /// The record itself holds the merged values, for lookups and for release 0.4.0.
 protocol FieldRecord: Codable, Sendable, Equatable {
     static var table: WritableKeyPath<Inventory, Inventory.Table<Self>> { get }

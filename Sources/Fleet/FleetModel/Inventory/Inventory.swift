@@ -1,6 +1,6 @@
 import Support
 
-/// The replicated records of the site inventory, or a change to them (Sources/ChunkStore/store-format.md).
+/// The replicated records of the site inventory, or a change to them (Sources/Fleet/state-formats.md).
 ///
 /// Merging keeps the greater entry of each ID under a total order, so it is commutative, associative and idempotent.
 /// Times are seconds since 1970.

@@ -5,7 +5,7 @@ package struct ClientTokenRecord: Sendable, Equatable {
     package let expires: Int64
 }
 
-/// Client tokens and the removals of client nodes are fields (Sources/ChunkStore/store-format.md), which head office
+/// Client tokens and the removals of client nodes are fields (Sources/Fleet/state-formats.md), which head office
 /// nodes of release 0.5.0 replicate too. A removal is a field of its site, so it changes the site's receipt, and with it
 /// the hash of the profile in every release.
 extension InventoryIndex {

@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// Reads and writes the fields that merge independently (Sources/ChunkStore/store-format.md).
+/// Reads and writes the fields that merge independently (Sources/Fleet/state-formats.md).
 extension InventoryIndex {
     /// The owners that have or had a field.
     package var fieldOwners: [String] { writes.keys.sorted() }

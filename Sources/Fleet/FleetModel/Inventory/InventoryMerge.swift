@@ -1,5 +1,5 @@
 /// Merges the records of another head office node, a backup or a site into an inventory
-/// (Sources/ChunkStore/store-format.md). The result depends on neither a clock nor the node that computes it.
+/// (Sources/Fleet/state-formats.md). The result depends on neither a clock nor the node that computes it.
 package struct InventoryMerge {
     /// The entries to save.
     package private(set) var change = Inventory()

@@ -12,7 +12,7 @@ package struct Removal: Codable, Hashable, Sendable {
     let subject: String
 }
 
-/// The tombstones of an inventory, distributed over the receipts of the enrolled sites (Sources/Gossip/wire-formats.md).
+/// The tombstones of an inventory, distributed over the receipts of the enrolled sites (Sources/Fleet/wire-formats.md).
 ///
 /// A removed site returns no receipt, so other sites have to remember its removal. Each removal goes to one group of
 /// sites, which bounds both the size of a receipt and the number of profiles that a removal changes.

@@ -14,7 +14,7 @@ package struct ReceiptKey: Codable, Sendable, Equatable {
     }
 }
 
-/// An encrypted `SiteReceipt` (Sources/Gossip/wire-formats.md).
+/// An encrypted `SiteReceipt` (Sources/Fleet/wire-formats.md).
 package struct SealedReceipt: Sendable, Equatable {
     /// The key of the ciphertext, encrypted for one head office node.
     package struct Slot: Sendable, Equatable {

@@ -1,4 +1,4 @@
-/// A server certificate that the head office has issued to a site's node (Sources/Gossip/wire-formats.md).
+/// A server certificate that the head office has issued to a site's node (Sources/Fleet/wire-formats.md).
 package struct SiteCertificate: Codable, Sendable, Equatable {
     /// The body of `POST /api/v1/sites/self`. The response is a `SiteCertificate`.
     package struct Request: Codable, Sendable, Equatable {

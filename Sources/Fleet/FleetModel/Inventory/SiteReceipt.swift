@@ -1,6 +1,6 @@
 import Support
 
-/// The records that a site's nodes keep for a head office that loses them (Sources/Gossip/wire-formats.md).
+/// The records that a site's nodes keep for a head office that loses them (Sources/Fleet/wire-formats.md).
 /// It contains the key of the site's CA, so nodes get it only as a `SealedReceipt`.
 package struct SiteReceipt: Sendable, Equatable {
     /// The ID of the site.

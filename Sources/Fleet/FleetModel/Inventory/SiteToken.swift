@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// The text that `edgenode site add` prints and `edgenode join` takes (Sources/Gossip/wire-formats.md).
+/// The text that `edgenode site add` prints and `edgenode join` takes (Sources/Fleet/wire-formats.md).
 package struct SiteToken: Sendable, Equatable {
     package static let prefix = "edgenode-site-"
     package static let secretLength = 32

@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// The long poll with which a node stays online and waits for news (Sources/Gossip/wire-formats.md).
+/// The long poll with which a node stays online and waits for news (Sources/Fleet/wire-formats.md).
 package struct PollRequest: Sendable, Equatable {
     package struct Timing: Sendable, Equatable {
         private static let heartbeatLimit = 600_000

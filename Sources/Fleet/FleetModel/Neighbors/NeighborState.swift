@@ -1,6 +1,6 @@
 import Support
 
-/// What a node tells the other nodes of its site about its rollouts (Sources/Gossip/wire-formats.md, "Nodes of a site").
+/// What a node tells the other nodes of its site about its rollouts (Sources/Fleet/wire-formats.md, "Nodes of a site").
 package struct NeighborState: Codable, Sendable, Equatable {
     /// The revision that a node has chosen, and the site's rollbacks that it knows.
     package struct Standing: Codable, Sendable, Equatable {

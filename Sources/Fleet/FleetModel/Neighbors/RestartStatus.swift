@@ -1,5 +1,5 @@
 /// What a node tells the other nodes of its site, so that they restart for a setting one after another
-/// (Sources/Gossip/wire-formats.md).
+/// (Sources/Fleet/wire-formats.md).
 package struct RestartStatus: Codable, Sendable, Equatable {
     package enum Phase: String, Codable, Sendable {
         case idle

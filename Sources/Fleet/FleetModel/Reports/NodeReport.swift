@@ -2,7 +2,7 @@ import Gossip
 import Problems
 import Support
 
-/// What a node tells the head office about itself (Sources/Gossip/wire-formats.md).
+/// What a node tells the head office about itself (Sources/Fleet/wire-formats.md).
 package struct NodeReport: Sendable, Equatable {
     /// The byte counts since the node started, and its problems.
     package struct Health: Codable, Sendable, Equatable {

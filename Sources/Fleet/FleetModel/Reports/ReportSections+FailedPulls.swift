@@ -1,6 +1,6 @@
 import Support
 
-/// The section with the code and the facts of each failed pull (Sources/Gossip/wire-formats.md). The name and the
+/// The section with the code and the facts of each failed pull (Sources/Fleet/wire-formats.md). The name and the
 /// reason are in the report's list of failed pulls, which release 0.5.0 reads too.
 extension ReportSections {
     private static let failedPullsTag = Tag(7)

@@ -1,7 +1,7 @@
 import Problems
 import Support
 
-/// Encodes a list of problems as codes and facts, within a number of bytes (Sources/Gossip/wire-formats.md).
+/// Encodes a list of problems as codes and facts, within a number of bytes (Sources/Fleet/wire-formats.md).
 enum ReportedProblems {
     static let countLimit = 48
     private static let factLimit = 16

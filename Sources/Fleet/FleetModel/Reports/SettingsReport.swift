@@ -1,6 +1,6 @@
 import Support
 
-/// What a node has done with the settings of its profile (Sources/Gossip/wire-formats.md).
+/// What a node has done with the settings of its profile (Sources/Fleet/wire-formats.md).
 package struct SettingsReport: Sendable, Equatable {
     package enum State: UInt8, Sendable {
         /// The settings are in effect, and the node has reached the head office with them.

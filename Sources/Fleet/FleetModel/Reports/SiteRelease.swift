@@ -1,6 +1,6 @@
 import Support
 
-/// The state of one rollout at one of the site's nodes, as that node tells a client node (Sources/Gossip/wire-formats.md).
+/// The state of one rollout at one of the site's nodes, as that node tells a client node (Sources/Fleet/wire-formats.md).
 package struct SiteRelease: Codable, Sendable, Equatable {
     /// A revision with what its program needs.
     package struct Revision: Codable, Sendable, Equatable {

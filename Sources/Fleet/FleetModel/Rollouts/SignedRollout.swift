@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// A rollout with a valid signature (Sources/Gossip/wire-formats.md). Whether its signer is trusted is a separate
+/// A rollout with a valid signature (Sources/Fleet/wire-formats.md). Whether its signer is trusted is a separate
 /// question.
 package struct SignedRollout: Sendable, Equatable {
     package static let byteLimit = 8 << 20

@@ -1,4 +1,4 @@
-/// The time in which a head office accepts receipts and returned lists (Sources/ChunkStore/store-format.md).
+/// The time in which a head office accepts receipts and returned lists (Sources/Fleet/state-formats.md).
 ///
 /// It is a countdown instead of a deadline, so that a clock that is set back cannot extend it. Times are
 /// milliseconds and are passed in.

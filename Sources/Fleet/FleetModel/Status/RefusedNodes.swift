@@ -7,7 +7,7 @@ import Support
 /// appears soon after a restore is awaited, which means that rollouts count it. Times are milliseconds since 1970 and
 /// are passed in.
 package struct RefusedNodes: Sendable {
-    /// The part that survives a restart (Sources/ChunkStore/store-format.md).
+    /// The part that survives a restart (Sources/Fleet/state-formats.md).
     package struct Saved: Codable, Sendable, Equatable {
         /// True from a restore until the next start.
         package var isRestored = false

@@ -1,6 +1,6 @@
 import FleetModel
 
-/// Merges the rollbacks of a site's other nodes into a node's record of one rollout (Sources/Fleet/rollouts.md, "Nodes
+/// Merges the rollbacks of a site's other nodes into a node's record of one rollout (docs/reference/rollouts.md, "Nodes
 /// of a site"). It does no I/O and reads no clock.
 ///
 /// A rollback holds until a node that knows of it ends it, so neither a list nor an earlier decision can undo it, whatever

@@ -2,7 +2,7 @@ import Gossip
 import PeerExchange
 import Support
 
-/// A request of an enrolled node that only its head office can read (Sources/Gossip/wire-formats.md).
+/// A request of an enrolled node that only its head office can read (Sources/Fleet/wire-formats.md).
 package struct SealedRequest: Sendable, Equatable {
     package enum Method: UInt8, Sendable { case get, post, put }
 

@@ -3,7 +3,7 @@ import FleetPlan
 import Gossip
 import Support
 
-/// The question with which the nodes of a site take turns to restart (Sources/Gossip/wire-formats.md).
+/// The question with which the nodes of a site take turns to restart (Sources/Fleet/wire-formats.md).
 package enum RestartQuery {
     package static let field = "restart"
     private static let timeout = Duration.seconds(2)

@@ -4,7 +4,7 @@ import Gossip
 import PeerExchange
 import Support
 
-/// Keeps the `NeighborState` of each other node of the site (Sources/Gossip/wire-formats.md, "Nodes of a site").
+/// Keeps the `NeighborState` of each other node of the site (Sources/Fleet/wire-formats.md, "Nodes of a site").
 ///
 /// A node asks a neighbor when it meets it and when its own state changes. The request has a digest of that state, so
 /// the neighbor asks back if it has not seen it. An idle site sends nothing.

@@ -5,7 +5,7 @@ import HTTPFront
 import Support
 
 /// Answers the other nodes of the site: with this node's state, with an earlier revision, and with the head office's
-/// reply to their reports (Sources/Gossip/wire-formats.md, "Nodes of a site").
+/// reply to their reports (Sources/Fleet/wire-formats.md, "Nodes of a site").
 package struct NeighborResponder: Responder {
     package static let path = Uplink.neighborPath
 

@@ -5,7 +5,7 @@ import Support
 
 /// Keeps the `ClientRollouts` of a client node, and saves their decisions.
 final class ReleaseFollower: Sendable {
-    /// The file `fleet/releases.json` (Sources/Gossip/wire-formats.md).
+    /// The file `fleet/releases.json` (Sources/Fleet/wire-formats.md).
     private struct Saved: Codable {
         /// The decisions of another site would keep the node from following its present one.
         var enrollment: String?

@@ -40,7 +40,7 @@ package struct ReplicationScope: Hashable, Sendable {
     }
 }
 
-/// A request between nodes that host the same content (Sources/Gossip/wire-formats.md).
+/// A request between nodes that host the same content (Sources/Hosted/replication-format.md).
 package enum ReplicationRequest: Hashable, Sendable {
     /// The maximum number of blobs in one request.
     package static let blobLimit = 4096

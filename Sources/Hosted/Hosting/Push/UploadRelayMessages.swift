@@ -2,7 +2,7 @@ import HTTPFront
 import RegistryCore
 import Support
 
-/// A step of a client's upload, sent to the peer that has the upload (Sources/Gossip/wire-formats.md).
+/// A step of a client's upload, sent to the peer that has the upload (Sources/Hosted/replication-format.md).
 struct UploadRelayRequest: Sendable {
     /// The most bytes of a blob in one request.
     static let pieceSize = 256 << 10

@@ -5,7 +5,7 @@ import PullThrough
 import Support
 
 /// The names of the documents through which nodes without a hosted log replicate. Only nodes that may read private
-/// content get them (Sources/Gossip/wire-formats.md).
+/// content get them (Sources/Hosted/replication-format.md).
 package struct ReplicationDocuments: NameSharing {
     package static let start = "hosted/"
     package let prefix = Self.start

@@ -8,7 +8,7 @@ import Support
 import Synchronization
 
 /// Replicates with peers that run a release without a hosted log, during an upgrade. Those exchange complete lists,
-/// ordered by wall-clock time (Sources/Gossip/wire-formats.md). It does nothing while there is no such peer.
+/// ordered by wall-clock time (Sources/Hosted/replication-format.md). It does nothing while there is no such peer.
 final class LegacyReplicator: Sendable {
     /// A list of a peer that has been adopted.
     private struct Adopted {

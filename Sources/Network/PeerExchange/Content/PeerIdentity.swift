@@ -12,7 +12,7 @@ package struct PeerIdentity: Hashable, Sendable {
         self.roles = roles
     }
 
-    /// Whether the member may receive private content (Sources/Node/cluster.md).
+    /// Whether the member may receive private content (docs/reference/clusters.md).
     package var mayHavePrivate: Bool { roles.contains(.private) }
 
     /// The same member with only the permissions that every member has.

@@ -1,7 +1,7 @@
 package import Gossip
 
 /// A pure state machine that tracks the expected digests of a body's pieces and decides which peer is at
-/// fault for a mismatch (Sources/Node/cluster.md).
+/// fault for a mismatch (docs/reference/copies.md).
 ///
 /// One peer at a time supplies the signed piece list. Any other peer whose bytes do not match the list is
 /// suspended until another peer's bytes decide: matching bytes convict the suspended peer, and the same

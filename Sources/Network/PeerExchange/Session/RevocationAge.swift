@@ -2,7 +2,7 @@ package import Logging
 internal import Synchronization
 
 /// Checks whether this node's revocation list is recent enough to exchange private content and mutable names
-/// with peers, which a revoked node must not receive or supply (Sources/Node/cluster.md).
+/// with peers, which a revoked node must not receive or supply (docs/reference/clusters.md).
 package final class RevocationAge: Sendable {
     private let limit: Duration?
     private let age: @Sendable () -> Duration?

@@ -1,4 +1,4 @@
-/// Decides which of two observations is newer (Sources/Node/cluster.md, "The order of answers").
+/// Decides which of two observations is newer (docs/reference/clusters.md, "The order of answers").
 extension NameObservation {
     /// How far apart two wall clocks that are right can be, in milliseconds.
     package static let clockTolerance: Int64 = 300_000

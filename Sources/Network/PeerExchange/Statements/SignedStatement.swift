@@ -4,7 +4,7 @@ package import Support
 
 package import struct FoundationEssentials.Date
 
-/// A node's signed statement of what its own upstream returned for a mutable name (Sources/Node/cluster.md).
+/// A node's signed statement of what its own upstream returned for a mutable name (docs/reference/clusters.md).
 package struct SignedStatement: Hashable, Sendable {
     static let version: UInt8 = 1
     static let kind: UInt8 = 5

@@ -1,4 +1,4 @@
-/// The rules for which statement about a mutable name a node follows (Sources/Node/cluster.md). They have no
+/// The rules for which statement about a mutable name a node follows (docs/reference/clusters.md). They have no
 /// I/O, and the caller passes in the time.
 package enum StatementRules {
     /// One member's statement. A member makes at most one.

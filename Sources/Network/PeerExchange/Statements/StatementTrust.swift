@@ -1,6 +1,6 @@
 package import Gossip
 
-/// The rule for whose statement about a mutable name is trusted without a second one (Sources/Node/cluster.md).
+/// The rule for whose statement about a mutable name is trusted without a second one (docs/reference/clusters.md).
 package enum StatementTrust {
     /// Returns whether a node trusts a member's statement on its own.
     /// - Parameters:

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# The last step: pulls the node's built-in image through each configured client (Sources/Node/clients.md#the-final-check). Each pull has a new tag, and counts only if a node confirms that it has served that tag.
+# The last step: pulls the node's built-in image through each configured client (docs/reference/client-script.md#the-final-check). Each pull has a new tag, and counts only if a node confirms that it has served that tag.
 . ./files.sh
 
 configured='' uses_cri='' answering='' silent='' has_checked='' check_failure='' failed_clients=''

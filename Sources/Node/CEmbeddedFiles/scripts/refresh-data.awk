@@ -1,4 +1,4 @@
-# Validates the refresh data (Sources/Gossip/wire-formats.md), which a stolen node may have sent. Prints its known lines
+# Validates the refresh data (Sources/Node/wire-formats.md), which a stolen node may have sent. Prints its known lines
 # without duplicates, or else one line with the reason and fails.
 function fail(reason) {
     if (!failure) failure = reason

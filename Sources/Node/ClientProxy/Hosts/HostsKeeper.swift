@@ -11,7 +11,7 @@ package struct HostsKeeper {
     /// The last known addresses, for a start without the link.
     private static let savedAddresses = StateFile(stateDirectory + "/addresses.json")
     private static let pause = Duration.seconds(5)
-    /// dockerd 23 to 27 resolves this name, but nothing pulls from it, so its changing addresses do not matter.
+    /// dockerd 20.10 to 27 resolves this name, but nothing pulls from it, so its changing addresses do not matter.
     private static let dockerHub = "docker.io"
     /// Whether the entries have been removed for good. It also serializes the changes of the file.
     private static let isStopped = Mutex(false)

@@ -6,7 +6,7 @@ import Support
 import Upstream
 
 /// The names that a machine's clients get from the node, and the content of `setup.json`
-/// (Sources/ChunkStore/store-format.md). The node's user writes that file and root reads it, so every value is a
+/// (Sources/Node/state-formats.md). The node's user writes that file and root reads it, so every value is a
 /// validated name that can neither leave a directory nor end a string.
 package struct SetupFacts: Codable, Equatable, Sendable {
     package static let fileName = "setup.json"

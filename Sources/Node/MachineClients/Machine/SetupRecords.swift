@@ -3,7 +3,7 @@ import Glibc
 import Logging
 import Support
 
-/// What edgenode has changed on the machine, and how to undo it (Sources/ChunkStore/store-format.md). The records are
+/// What edgenode has changed on the machine, and how to undo it (Sources/Node/state-formats.md). The records are
 /// saved before each change, so they cover every state that a power cut can leave.
 struct SetupRecords: Codable, Equatable, Sendable {
     struct File: Codable, Equatable, Sendable {

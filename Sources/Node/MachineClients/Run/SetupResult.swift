@@ -3,7 +3,7 @@ import Problems
 import Support
 
 /// The problems of the last `configure` or `update`, which root leaves in the data directory for the node to report
-/// (Sources/ChunkStore/store-format.md). The file exists while the machine's clients are configured.
+/// (Sources/Node/state-formats.md). The file exists while the machine's clients are configured.
 package struct SetupResult: Codable, Equatable, Sendable {
     struct Entry: Codable, Equatable, Sendable {
         let problem: Problem

@@ -10,7 +10,7 @@ import Problems
 import Support
 import Workloads
 
-/// Forms a cluster from the pods that can read a Kubernetes Secret (Sources/Node/cluster.md).
+/// Forms a cluster from the pods that can read a Kubernetes Secret (docs/reference/clusters.md).
 package struct KubernetesMembership: Sendable {
     /// A membership that the node takes at its next start, because a running node cannot change its cluster.
     package struct Change: Sendable {

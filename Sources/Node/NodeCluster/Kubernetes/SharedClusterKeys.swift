@@ -2,7 +2,7 @@ import FoundationEssentials
 import Gossip
 import Support
 
-/// The contents of the Kubernetes Secret with which pods certify themselves (Sources/ChunkStore/store-format.md).
+/// The contents of the Kubernetes Secret with which pods certify themselves (Sources/Node/state-formats.md).
 struct SharedClusterKeys: Sendable {
     private static let keyHeader = "edgenode-key-v1"
 

@@ -5,7 +5,7 @@ import NodeConfig
 import NodeEnvironment
 import Support
 
-/// The cluster files in a node's data directory (Sources/Node/cluster.md).
+/// The cluster files in a node's data directory (docs/reference/clusters.md).
 package struct ClusterDirectory: Sendable {
     package let path: String
 

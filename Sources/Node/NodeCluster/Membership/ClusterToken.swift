@@ -4,7 +4,7 @@ import Gossip
 import Support
 
 /// An invitation encoded as one line of text, with everything that a new node needs to join while no other
-/// node is online (Sources/Node/cluster.md). Anyone who has the token can join with it once, so it is secret until
+/// node is online (docs/reference/clusters.md). Anyone who has the token can join with it once, so it is secret until
 /// then.
 package struct ClusterToken: Sendable {
     package static let prefix = "edgenode-join-v1:"

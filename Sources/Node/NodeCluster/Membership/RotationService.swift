@@ -8,7 +8,7 @@ import PeerExchange
 import Support
 
 /// Rotates the cluster's root key and secret, and completes the rotations that handshakes bring
-/// (Sources/Node/cluster.md).
+/// (docs/reference/clusters.md).
 package final class RotationService: Responder {
     package static let path = "/api/v1/cluster/rotation"
 

@@ -10,7 +10,7 @@ import Synchronization
 import Upstream
 
 /// Learns the names of the node's parents and peers, applies them to the running node, and persists them
-/// (docs/manual-setup.md).
+/// (docs/reference/parents.md).
 package final class NameLearner: NameChecker {
     /// The callbacks into the running node.
     package struct Server: Sendable {

@@ -3,7 +3,7 @@ import NodeConfig
 import Routing
 import Support
 
-/// The names that a node has learned from its parents and peers (Sources/ChunkStore/store-format.md).
+/// The names that a node has learned from its parents and peers (Sources/Node/state-formats.md).
 package struct LearnedNames: Codable, Sendable, Equatable {
     private static let currentVersion = 1
     private static let byteLimit = 16 << 20

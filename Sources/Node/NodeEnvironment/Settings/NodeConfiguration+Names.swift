@@ -5,7 +5,7 @@ import Routing
 import Selectors
 import Support
 
-/// The names that a node announces, and how the names of other nodes apply to it (docs/manual-setup.md).
+/// The names that a node announces, and how the names of other nodes apply to it (docs/reference/parents.md).
 extension NodeConfiguration {
     /// The node's own registries and aliases that have no dot or port.
     package var shortNames: [RegistryHost] {

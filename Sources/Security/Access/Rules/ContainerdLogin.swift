@@ -24,7 +24,7 @@ package struct ContainerdLogin: Sendable, Equatable, Codable {
 
     /// Blocks for tens of milliseconds. Returns nil if memory is short.
     package init?(server: String, registry: String?, secret: Secret) {
-        // Nodes of different releases must derive the same proof (Sources/Gossip/wire-formats.md).
+        // Nodes of different releases must derive the same proof (Sources/Node/wire-formats.md).
         let text =
             switch secret {
             case .password(let user, let password): "basic:\(user):\(password)"

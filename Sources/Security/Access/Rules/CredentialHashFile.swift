@@ -1,7 +1,7 @@
 import Logging
 import Support
 
-/// The contents of `verified-credentials.json` (Sources/ChunkStore/store-format.md).
+/// The contents of `verified-credentials.json` (Sources/Security/state-formats.md).
 struct CredentialHashFile: Codable {
     /// Values by subject and hash.
     typealias Table<Value> = [String: [String: Value]]

@@ -6,7 +6,7 @@ import Synchronization
 import Upstream
 
 /// Saves which credentials a registry has accepted for which repository, on this node or on a neighbor, so that they
-/// can be checked during an outage (docs/access.md, Sources/ChunkStore/store-format.md).
+/// can be checked during an outage (docs/access.md, Sources/Security/state-formats.md).
 ///
 /// All nodes of a zone use one salt, so a check costs one Argon2id computation whatever the number of entries.
 package actor CredentialHashStore {
