@@ -203,6 +203,8 @@ class DeadDNS(Shop):
     def check_resolver(self, resolver, new_address):
         till = self.till
         wait_until(self.hosts_entry, "the registry has an entry")
+        # dockerd caches /etc/hosts for five seconds, and may have read it just before the entry was written.
+        time.sleep(6)
         with self.dead_link():
             self.assert_quick(f"{resolver}, right after the link has died")
             # As after a boot, only the disk knows the addresses.
@@ -237,5 +239,7 @@ class Downgrade(Shop):
         till.run("dpkg -i edgenode.deb")
         self.assertEqual(till.run(DOCKERD), dockerd)
         wait_until(self.hosts_entry, "the registry has an entry")
+        # dockerd caches /etc/hosts for five seconds, and may have read it just before the entry was written.
+        time.sleep(6)
         with self.dead_link():
             self.pull(RELEASE)
