@@ -57,6 +57,10 @@ class Sites(ChapterScenario):
         self.page.run(self.shop.run, "Add a site", 1, token_in(output))
         accepted = "the head office accepts this node"
         wait_until(lambda: accepted in self.shop.run("edgenode doctor", check=False), accepted)
+        try:
+            wait_until(lambda: re.search(r"(?m)^shop-oslo +ok", self.office.run("edgenode fleet", check=False)), "the shop is ok")
+        finally:
+            print(self.office.run("edgenode fleet", check=False), flush=True)
 
     def deliver_an_image(self):
         page, office = self.page, self.office
