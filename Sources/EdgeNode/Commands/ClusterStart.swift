@@ -19,6 +19,7 @@ struct ClusterStart {
 
     private let options: ConfigurationOptions
     private let seeds: [ListenAddress]
+    private let wasRunning: Bool
     /// The file to write, if the configuration lacks a setting.
     private var edit: (file: SetupFile, document: EditableTOML)?
 
@@ -36,6 +37,7 @@ struct ClusterStart {
                     + "cluster.kubernetes_secret")
         }
         self.options = options
+        wasRunning = DataDirectory(current.node.dataDirectory).isInUse
         seeds = try texts.map { try Self.seed($0, defaultPort: current.cluster.listen.port) }
         var allSeeds = current.cluster.seeds
         for seed in seeds where !allSeeds.contains(seed) { allSeeds.append(seed) }
@@ -89,7 +91,8 @@ struct ClusterStart {
         let (parsed, file) = try ProcessUser.asRoot { try ConfigurationFile.load(options.config) }
         let configuration = parsed.configuration
         warn(about: configuration)
-        let activation = try await SetupActivation.joiningCluster(configuration, file: file)
+        let activation = try await SetupActivation.joiningCluster(
+            configuration, file: file, wasRunning: wasRunning)
         var outcome = Outcome(configuration: configuration, changed: hasWritten || activation.changed)
         if activation.isCurrent {
             outcome.report = try await PeersCommand.report(of: configuration)

@@ -27,9 +27,13 @@ struct SetupActivation {
     }
 
     /// The same for a node that may just have joined a cluster. If it is running, it restarts itself.
-    static func ofMember(_ configuration: NodeConfiguration, file: String?) async throws -> SetupActivation {
+    /// - Parameter wasRunning: whether the data directory was in use before the command changed it. A node releases
+    ///   the directory for a moment while it restarts itself.
+    static func ofMember(_ configuration: NodeConfiguration, file: String?, wasRunning: Bool) async throws
+        -> SetupActivation
+    {
         var restarts = false
-        if DataDirectory(configuration.node.dataDirectory).isInUse {
+        if wasRunning || DataDirectory(configuration.node.dataDirectory).isInUse {
             restarts = try await !PeriodicTask.poll(every: .milliseconds(200), within: .seconds(45)) {
                 (try? await configuration.nodeIfRunning()?.cluster()) != nil
             }
@@ -38,11 +42,11 @@ struct SetupActivation {
     }
 
     /// The same for `--start`, which also restarts a node that runs without systemd.
-    static func joiningCluster(_ configuration: NodeConfiguration, file: String?) async throws
-        -> SetupActivation
+    static func joiningCluster(_ configuration: NodeConfiguration, file: String?, wasRunning: Bool)
+        async throws -> SetupActivation
     {
         let data = DataDirectory(configuration.node.dataDirectory)
-        guard data.isInUse else {
+        guard wasRunning || data.isInUse else {
             return try await SetupActivation(configuration, file: file, restarts: true)
         }
         // The node may be starting, or restarting because its token file has appeared.

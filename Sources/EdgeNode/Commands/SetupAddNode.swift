@@ -38,6 +38,7 @@ struct SetupAddNode {
         let cluster = try ClusterCommandContext(options)
         try check(before, cluster)
         let data = DataDirectory(before.node.dataDirectory)
+        let wasRunning = data.isInUse
         try replicate(in: &document, before)
         var changed = try setup.update(to: document)
         if try extendAuthority(before) { changed = true }
@@ -52,7 +53,7 @@ struct SetupAddNode {
             changed = true
         }
         let after = try options.load().configuration
-        let activation = try await SetupActivation.ofMember(after, file: file)
+        let activation = try await SetupActivation.ofMember(after, file: file, wasRunning: wasRunning)
         if try await grantRoles(cluster) { changed = true }
         warn(about: after, file: file)
         guard let origin = after.secureOrigin else {

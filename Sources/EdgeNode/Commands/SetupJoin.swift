@@ -34,6 +34,7 @@ struct SetupJoin {
         let setup = try SetupFile(beside: file)
         let cluster = try ClusterCommandContext(options)
         let data = DataDirectory(parsed.configuration.node.dataDirectory)
+        let wasRunning = data.isInUse
         let joinedWith = try NodeInvitations.read(in: data).joinedWith
         if joinedWith == nil { try checkIsUnused(cluster, setup) }
         // After a node has joined, `setup --add-node` tags its tokens with the node's key.
@@ -48,7 +49,7 @@ struct SetupJoin {
             try Issuer(after.tlsDirectory).renew(for: after.ownHosts)
             changed = true
         }
-        let activation = try await SetupActivation.ofMember(after, file: file)
+        let activation = try await SetupActivation.ofMember(after, file: file, wasRunning: wasRunning)
         if activation.isCurrent { try await waitForPeer(after) }
         let clients = after.clientAccess
         let output = Output(
