@@ -210,7 +210,10 @@ class DeadDNS(Shop):
             # As after a boot, only the disk knows the addresses.
             till.run("systemctl stop edgenode")
             wait_until(lambda: not self.hosts_entry(), "the entries go with the service")
-            till.run("systemctl start edgenode && systemctl restart docker")
+            drop_in = "/run/systemd/system/docker.service.d/entry.conf"
+            till.run(f"mkdir -p $(dirname {drop_in}) && cat >{drop_in}", f"[Service]\nExecStartPre=/bin/grep -q {REGISTRY} /etc/hosts\n")
+            till.run("systemctl daemon-reload && systemctl stop docker && systemctl start edgenode docker")
+            till.run(f"rm {drop_in} && systemctl daemon-reload")
             self.assert_quick(f"{resolver}, after a restart")
 
         self.office.run(f"ip address add {new_address}/24 dev eth0")

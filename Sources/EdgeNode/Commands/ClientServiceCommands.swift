@@ -38,7 +38,14 @@ struct ClientHostsCommand: AsyncParsableCommand {
         abstract: "Keep the registries' addresses in /etc/hosts. systemd runs this command.",
         shouldDisplay: false)
 
+    @Flag(help: "Write the last known addresses and exit, without a lookup.") var saved = false
+
     func run() async throws {
+        if saved {
+            var keeper = HostsKeeper { Terminal.printError($0) }
+            keeper.synchronize()
+            return
+        }
         let signals = Signals.events()
         let thread = try Thread(name: "hosts") {
             var keeper = HostsKeeper { Terminal.printError($0) }

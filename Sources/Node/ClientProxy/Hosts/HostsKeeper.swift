@@ -66,10 +66,10 @@ package struct HostsKeeper {
         do { try Self.savedAddresses.write(JSONCoding.encode(addresses)) } catch { report("\(error)") }
     }
 
-    /// Writes the known addresses to /etc/hosts, unless it has them.
+    /// Writes the known addresses to /etc/hosts, unless it has them. Blocks.
     /// - Returns: the names to keep, which are those that have no entry of the user.
     @discardableResult
-    private mutating func synchronize() -> [String] {
+    package mutating func synchronize() -> [String] {
         do {
             let entries = try HostsEntries.read()
             let wanted = ProxySettings.read(from: ProxySettings.path)?.offlineHosts ?? []
