@@ -103,6 +103,23 @@ import Testing
         #expect(entries.count { $0.progress.run?.state == .failed } == Rollout.countLimit)
     }
 
+    @Test func aSiteThatHasRolledBackWaitsForTheRunOfTheRestoredRevision() throws {
+        let cases: [(RunStatus, Bool, String)] = [
+            (RunStatus(.succeeded), true, "reached"), (RunStatus(.running), true, "waiting"),
+            (Self.crash, true, "has failed at a"), (RunStatus(.succeeded), false, "waiting"),
+        ]
+        for (run, needsRun, expected) in cases {
+            var progress = RolloutProgress(.rolledBack)
+            progress.activeRevision = 1
+            progress.run = run
+            let goal = try RolloutGoal(atLeast: "100%", needsRun: needsRun)
+            let own = "\(goal.verdict(at: "a", on: progress))"
+            #expect(own.firstRange(of: expected) != nil, "\(run): \(own)")
+            // The head office still waits for its own revision.
+            #expect(goal.verdict(on: ["a": progress], revision: 2, canaries: []) == .waiting)
+        }
+    }
+
     @Test func waitingEndsWhenTheGoalIsReachedOrOutOfReach() throws {
         let good = Self.progress(RunStatus(.succeeded))
         let running = Self.progress(RunStatus(.running))

@@ -77,6 +77,18 @@ class Runner(RunnerScenario):
         self.assert_succeeds(self.wait(self.hq, "--run", "--at-least", "1"))
         self.assertEqual(runs(canary), [1, 2, 2, 3])
 
+    def test_a_site_waits_for_the_run_of_its_own_rollback(self):
+        self.office(*IMAGES)
+        shop = self.shop("shop-a")
+        start_runner(self, shop)
+        for revision in 1, 2:
+            self.create(source=f"{APP}:v{revision}")
+            wait_until(lambda count=revision: len(runs(shop)) == count, f"revision {revision} runs")
+            self.assert_succeeds(self.wait(shop, "--run"))
+        shop.command("rollout", "rollback", "till")
+        self.assert_succeeds(self.wait(shop, "--run"))
+        self.assertEqual(runs(shop), [1, 2, 1])
+
     def test_the_released_formats_open(self):
         signer = (RELEASED / "signer.txt").read_text().strip()
         office, shop = self.node(), self.node()

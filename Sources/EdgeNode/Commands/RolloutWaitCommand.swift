@@ -154,7 +154,7 @@ enum RolloutView {
     fileprivate func verdict(of goal: RolloutGoal) -> RolloutGoal.Verdict {
         switch self {
         case .own(_, let site, let progress):
-            return goal.verdict(on: [site: progress], revision: nil, canaries: [])
+            return goal.verdict(at: site, on: progress)
         case .sites(let status):
             let verdict = goal.verdict(
                 on: Dictionary(status.sites.map { ($0.name, $0.progress) }) { $1 }, revision: revision,

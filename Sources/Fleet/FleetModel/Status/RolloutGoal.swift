@@ -56,6 +56,17 @@ package struct RolloutGoal: Sendable {
                 + "or wait without --run. A head office of release 0.4.0 knows no runners")
     }
 
+    /// Returns the verdict of a site's node on its own progress. After a rollback at the site, the awaited run is that
+    /// of the restored revision.
+    package func verdict(at site: String, on progress: RolloutProgress) -> Verdict {
+        var own = progress
+        if needsRun, own.state == .rolledBack, own.activeRevision != nil {
+            own.state = .complete
+            if let run = progress.run { own = own.adding(run, isCandidate: false) }
+        }
+        return verdict(on: [site: own], revision: nil, canaries: [])
+    }
+
     private func isEnough(_ count: Int, of sites: Int) -> Bool {
         count > 0 && (isShare ? Double(count) * 100 >= number * Double(sites) : Double(count) >= number)
     }
