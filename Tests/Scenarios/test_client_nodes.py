@@ -123,6 +123,15 @@ class Fetching(Tills):
         self.expect(till.ask("GET", f"/sumdb/{NAME}/lookup/example.com/public@v1.0.0"), 200)
         self.expect(till.ask("GET", "/example.com/public/@v/v1.0.0.zip"), 200)
         self.assertNotIn("sum.golang.org", till.command("config", "show").stdout)
+        self.assertIn(f"GOSUMDB='{NAME}+", till.command("client-config", "go").stdout)
+
+    def test_build_arguments_say_that_a_container_cannot_reach_loopback(self):
+        till = self.till(self.seed_list_site(1, self.go), more=self.go)
+        words = ["client-config", "go", "--form", "build-args"]
+        self.assertIn("only with --network host", till.command(*words).stderr)
+        remote = till.command(*words, "--url", "http://192.0.2.1:4890")
+        self.assertIn("--build-arg=GOPROXY=http://192.0.2.1:4890 ", remote.stdout)
+        self.assertNotIn("--network host", remote.stderr)
 
 
 class Joining(Tills):

@@ -43,7 +43,14 @@ struct ClientConfigCommand: AsyncParsableCommand {
         func run() async throws {
             let (metadata, urls) = try await nodes.metadata(for: form == .buildArguments ? .build : .printing)
             var settings = ClientSettings(metadata, nodes: urls)
-            guard form != .buildArguments else { return Terminal.show(settings.text(form)) }
+            guard form != .buildArguments else {
+                if let node = settings.own.first, node.isLoopback {
+                    Terminal.printError(
+                        "note: a build container reaches \(node) only with --network host; add that option to the "
+                            + "build, or name a node's network address with --url")
+                }
+                return Terminal.show(settings.text(form))
+            }
             settings.check(ProcessInfo.processInfo.environment, form: form)
             settings.keep(ProcessInfo.processInfo.environment)
             for note in settings.notes { Terminal.printError("note: \(note)") }
