@@ -25,7 +25,7 @@ public struct UpstreamOrigin: Hashable, Sendable, CustomStringConvertible {
 
     /// `host`, or `host:port` if the port is not the scheme's default.
     public var authority: String {
-        let name = host.contains(":") ? "[\(host)]" : host
+        let name = host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]" : host
         return port == scheme.defaultPort ? name : "\(name):\(port)"
     }
 

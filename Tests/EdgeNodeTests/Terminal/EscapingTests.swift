@@ -118,6 +118,14 @@ struct EscapingTests {
                 """)
     }
 
+    @Test func aSingleSpecialCharacterInPlainTextIsEscaped() {
+        let cases: [(String, String)] = [
+            ("a ~", "a ~"), ("a\"", "a\\\""), ("a\\", "a\\\\"), ("a\u{1f}", "a\\u001f"),
+            ("a\u{7f}", "a\\u007f"),
+        ]
+        for (text, expected) in cases { #expect(StringLiteral.escaped(text) == expected) }
+    }
+
     @Test func escapesPrometheusLabelValues() async throws {
         try await expectReadBack(
             Self.texts.map { "m{a=\"\(MetricText.escaped($0))\"} 1" }.joined(separator: "\n"),

@@ -4,6 +4,7 @@ package enum StringLiteral {
 
     /// Returns the text to put between the quotes. It is a single line without control characters.
     package static func escaped(_ text: String) -> String {
+        if text.utf8.allSatisfy(isPlain) { return text }
         var escaped = ""
         for scalar in text.unicodeScalars {
             switch scalar {
@@ -16,6 +17,10 @@ package enum StringLiteral {
             }
         }
         return escaped
+    }
+
+    private static func isPlain(_ byte: UInt8) -> Bool {
+        byte >= 0x20 && byte < 0x7f && byte != UInt8(ascii: "\"") && byte != UInt8(ascii: "\\")
     }
 
     /// - Parameter scalar: below U+10000.
