@@ -12,6 +12,11 @@ extension ChunkStore {
         environment.originals.isOriginal(digest) || environment.originals.remoteCopy(of: digest) != .notNeeded
     }
 
+    /// Whether a name only awaits collection, as the layer of a deleted hosted image does.
+    package func isUnusedLink(_ reference: Reference) -> Bool {
+        environment.originals.isUnusedLink(reference)
+    }
+
     /// Returns the names that a quarantined blob gets back when it is restored, or nil if it is not quarantined.
     package func quarantinedNames(of digest: Digest) -> [ReferenceName]? {
         environment.quarantine.item(digest)?.entry.names.compactMap { try? ReferenceName($0.name) }

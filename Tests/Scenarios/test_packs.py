@@ -129,6 +129,7 @@ class Images(PackScenario):
         self.assertEqual(self.relay.take(), (2, []))
         self.assertLess(self.relay.content_bytes - before, 3000)
         self.assert_delta(shop)
+        self.assertRegex(shop.command("why", "registry.test/app:prod").stdout, r"KiB: \d+ B from \S+ as a delta")
         self.assertNotIn("whole_layers", progress(self.hq, "shop-a"))
         self.assertNotIn("warning", shop.log)
 

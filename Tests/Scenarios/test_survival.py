@@ -109,6 +109,21 @@ class Figure(ClusterScenario):
         self.expect(second.ask("GET", "/example.com/m/@v/v1.0.0.zip"), 200)
         wait_until(lambda: why(third, "example.com/m@v1.0.0")["holders"] == ["n2 (default)"], "n2 has the module")
 
+    def test_a_deleted_hosted_image_does_not_count(self):
+        [node] = self.zone(tables='[[registry.hosted]]\nname = "site"\npush = ["anyone"]\n')
+        for tag in "kept", "deleted":
+            self.expect(node.push("site/app", tag, image := Image(tag, tag.encode())), 201)
+        wait_for_figure([node], survive=0, no_local_member=8)
+        node.command("rm", f"site/app@{image.digest}", "--yes")
+        wait_for_figure([node], survive=0, no_local_member=4)
+
+    def test_why_says_since_when_an_upstream_was_not_asked(self):
+        [node] = self.zone()
+        pull(node, "app:v1", self.image)
+        node.stop()
+        node.start()
+        self.assertIn("not asked since the last start or reload", node.command("why", "registry.test/app:v1").stdout)
+
     def test_a_tag_that_the_others_do_not_trust_is_at_risk(self):
         nodes = self.zone(["--untrusted"], [], more="copies = 1")
         for node in nodes[:2]:

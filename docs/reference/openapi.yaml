@@ -3013,7 +3013,7 @@ components:
       required: [name, state]
       properties:
         name: {type: string, description: The upstream's name.}
-        state: {type: string, description: "`up`, `not asked yet`, or `down` with the reason."}
+        state: {type: string, description: "`up`, `down` with the reason, or `not asked yet` since the node's last start or reload."}
 
     FailedRequest:
       type: object

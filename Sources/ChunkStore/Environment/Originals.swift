@@ -13,6 +13,8 @@ package protocol OriginalContent: Sendable {
     func remoteCopy(of digest: Digest) -> RemoteCopy
     /// Returns whether the remote copy of a blob is intact now. Eviction waits for it.
     func checkRemoteCopy(of digest: Digest) async -> Bool
+    /// Whether a name links a hosted repository to a blob that none of its manifests or uploads needs.
+    func isUnusedLink(_ reference: Reference) -> Bool
 }
 
 /// The copy in remote storage on which the eviction of a pushed blob depends.
@@ -23,6 +25,7 @@ package enum RemoteCopy: Sendable {
 extension OriginalContent {
     package func remoteCopy(of digest: Digest) -> RemoteCopy { .notNeeded }
     package func checkRemoteCopy(of digest: Digest) async -> Bool { false }
+    package func isUnusedLink(_ reference: Reference) -> Bool { false }
 }
 
 /// The store's view of its originals. If a store has a hosted log, or is about to get one, every blob counts as an
@@ -48,6 +51,10 @@ final class Originals: OriginalContent {
 
     func remoteCopy(of digest: Digest) -> RemoteCopy {
         source.withLock { $0 }?.remoteCopy(of: digest) ?? .notNeeded
+    }
+
+    func isUnusedLink(_ reference: Reference) -> Bool {
+        source.withLock { $0 }?.isUnusedLink(reference) ?? false
     }
 
     /// Also returns true if the blob needs no remote copy.

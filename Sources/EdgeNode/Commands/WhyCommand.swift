@@ -72,7 +72,7 @@ enum ExplanationText {
             add("granted to", "no one; add an [[access.rule]] to grant access")
         }
         add("refused", account.denial)
-        list("upstreams", account.sources.map { "\($0.name): \($0.state)" })
+        list("upstreams", account.sources.map { "\($0.name): \(state(of: $0))" })
         let own = account.complete && account.digest != nil ? account.node : nil
         let nodes = account.holders + (own.map { [$0] } ?? [])
         add("cached on", nodes.isEmpty ? nil : nodes.joined(separator: ", "))
@@ -85,6 +85,11 @@ enum ExplanationText {
                     + (failure.name == account.name ? "" : " (\(failure.name))")
             })
         return [account.name] + TextTable.lines(rows.map { [$0.0, $0.1] }).map { "  " + $0 }
+    }
+
+    /// A node forgets the states when it starts or reloads, so an upstream without one may have sent the content.
+    private static func state(of source: ContentExplanation.Source) -> String {
+        source.state == "not asked yet" ? "not asked since the last start or reload" : source.state
     }
 
     private static func cached(_ account: ContentExplanation) -> String {

@@ -143,6 +143,8 @@ private struct Protection: OriginalContent {
 
     func isOriginal(_ digest: Digest) -> Bool { replicator?.hosted.isOriginal(digest) ?? true }
 
+    func isUnusedLink(_ reference: Reference) -> Bool { replicator?.hosted.isUnusedLink(reference) ?? false }
+
     func releaseDeleted(bytes: Int64) -> Bool { replicator?.hosted.releaseTrash(bytes: bytes) ?? false }
 
     func isSoleCopy(_ digest: Digest) -> Bool {

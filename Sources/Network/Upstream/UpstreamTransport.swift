@@ -145,6 +145,8 @@ public struct UpstreamMetadata: Sendable, Equatable {
     public var subject: String?
     /// `OCI-Chunk-Min-Length`: the minimum size in bytes of every chunk of an upload but the last.
     public var minimumChunkLength: Int64?
+    /// The size of the delta from which this node rebuilds a preloaded body.
+    public var deltaSize: Int64?
 
     public init() {}
 }

@@ -7,6 +7,8 @@ final class MeteredResponse {
     private let server: SourceID
     private var request: SourceMeter.Request?
     private var bytes: Int64 = 0
+    /// The sizes of a preloaded delta, and of the body that it rebuilds.
+    private var delta: (size: Int64, total: Int64)?
 
     /// - Parameter asked: when the request was sent.
     init(of server: String, asked: ContinuousClock.Instant, in download: Download) {
@@ -18,7 +20,14 @@ final class MeteredResponse {
 
     deinit {
         if bytes > 0 { download.changeChoice { $0.served[server, default: 0] += bytes } }
+        if let delta, bytes == delta.total {
+            let reduction = SourceMeter.Reduction(.delta, received: [server: delta.size])
+            download.changeChoice { $0.reduction = reduction }
+        }
     }
+
+    /// Records that the response is rebuilt on this node, so that only `size` bytes have crossed the link.
+    func noteDelta(size: Int64, total: Int64) { delta = (size, total) }
 
     /// - Parameter isPaced: whether the node reads more slowly than the link delivers.
     func received(_ count: Int, isPaced: Bool) {

@@ -31,6 +31,9 @@ extension Transfer {
                     isGap: gapEnd != nil)
             (self.answer, trafficSource) = (answer, .upstream(source.name))
             metered = MeteredResponse(of: source.name, asked: asked, in: download)
+            if let size = answer.metadata.deltaSize, let total = answer.metadata.total {
+                metered?.noteDelta(size: size, total: total)
+            }
             if answer.metadata.isPublic != nil {
                 download.state.withLock { $0.plan.note(node: attempt.source) }
             }

@@ -57,7 +57,8 @@ struct ShareCounter {
     }
 
     private mutating func add(_ page: [Reference]) async throws {
-        let references = page.filter { $0.verified != .unverified && view.names.kind(of: $0.name) != .own }
+        let served = page.filter { $0.verified != .unverified && view.names.kind(of: $0.name) != .own }
+        let references = served.filter { !view.store.isUnusedLink($0) }
         let ofNames = await view.holders(of: references)
         let ofBlobs = await view.holders(ofBlobs: references.map(\.digest))
         for (index, reference) in references.enumerated() {

@@ -104,6 +104,7 @@ final class EntryPreloader: Sendable {
         case .metadata(let size): metadata.total = size
         case .delta(let target, let size):
             digest = target
+            metadata.deltaSize = Int64(entry.body.count)
             metadata.total = size
         }
         guard entry.resource.digest ?? digest == digest else { return nil }

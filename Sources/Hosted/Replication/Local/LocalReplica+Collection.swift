@@ -67,6 +67,18 @@ extension LocalReplica {
         }
     }
 
+    /// Whether a name links a hosted repository to a blob that none of its manifests or uploads needs.
+    func isUnusedLink(_ link: Reference) -> Bool {
+        guard !link.isOfManifest, let key = RepositoryKey(link.name.text), !key.isTag else { return false }
+        let repository = String(key.repository.dropFirst(Repository.prefix.count))
+        let group = HostedGroup.repository(repository)
+        return memory.withLock { memory -> Bool in
+            guard memory.tables.registry(of: group) != nil else { return false }
+            if memory.state.uses.contains(link.digest, in: group) { return false }
+            return !memory.state.uploads.contains(link.digest, in: repository)
+        }
+    }
+
     private func unused(_ links: [Reference]) -> RemovalBatch {
         memory.withLock { memory in
             var batch = RemovalBatch()
