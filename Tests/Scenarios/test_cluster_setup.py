@@ -161,6 +161,34 @@ class Commands(Scenario):
         joined = json.loads(second.command("join", token, "--start", "--json").stdout)
         self.assertEqual([joined[key] for key in ("changed", "shares_private", "running", "met")], [True, True, False, False])
 
+    def test_a_revoked_node_is_told_how_to_join_again(self):
+        first, second = self.member(), self.member()
+        first.command("cluster", "init")
+        second.command("join", "-", stdin=first.command("cluster", "invite").stdout)
+        first.start()
+        second.start()
+        wait_until(lambda: alive(first), "the nodes meet")
+        first.command("cluster", "revoke", second.command("key").stdout.strip())
+        wait_until(lambda: peers(second).get("refusedBy"), "the revoked node is rejected")
+        token = first.command("cluster", "invite").stdout
+        for options, status in ([], 73), (["--start"], 77):
+            result = second.command("join", "-", *options, stdin=token, check=False)
+            self.assertEqual(result.returncode, status, result)
+            self.assertRegex(result.stderr, r"(?s)edgenode cluster leave.*delete node.key")
+        self.assertIn("delete node.key", findings(second, "membership")[0][1])
+
+        second.stop()
+        second.command("cluster", "leave")
+        (second.folder / ".local/share/edgenode/node.key").unlink()
+        second.command("join", "-", stdin=token)
+        second.start()
+        self.assertRegex(second.command("join", "-", "--start", stdin=token).stdout, r"(?s)met 1 member.*cluster grant \S+ private")
+
+    def test_logout_names_the_missing_single_sign_on(self):
+        result = self.node("").command("logout", "--user", "corp/alice", check=False)
+        self.assertEqual(result.returncode, 69, result)
+        self.assertIn("this node has no single sign-on", result.stderr)
+
     def test_bad_input_changes_nothing(self):
         first, second = self.member(), self.member()
         token = json.loads(first.command("cluster", "init", "--start", "--json").stdout)["token"]

@@ -73,8 +73,8 @@ class Lists(RolloutScenario):
         self.assertEqual(lines[:4], [
             "70 sites: 10 with problems, 60 ok",
             ("10 sites: rollout till failed: the program exited with status 3: the till has no database; "
-             "to compare with other sites, run edgenode rollout status till at the head office; "
-             "if a runner's program has failed, edgenode rollout run till --retry starts it again"),
+             "fix that cause; the node tries again by itself, but a failed program needs edgenode rollout run till --retry; "
+             "if the revision is bad, run edgenode rollout rollback till at the head office"),
             "  shop-160, shop-161, shop-162, shop-163, shop-164 and 5 more", "shop-159: clients failed to pull quay.io/<b>:1: not found",
         ])
         self.assertRegex(lines[6], rf"shop-160 +problem .* failed, active: 2 \({name}:v2\), program failed")

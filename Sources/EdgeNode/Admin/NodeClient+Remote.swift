@@ -45,6 +45,14 @@ extension NodeClient {
         let answer = try await get(
             IdentityResponder.path + (query.map { "?" + $0 } ?? ""), method: method, body: body,
             timeout: .hours(1))
+        // The route exists only on a node that has a provider.
+        if answer.status == 404 || answer.status == 405 {
+            throw CommandFailure(
+                .unavailable,
+                "this node has no single sign-on; use --url with the node that has the [[access.oidc]] table. "
+                    + "To revoke a token or a password, remove it from the configuration and run: edgenode reload"
+            )
+        }
         guard answer.status == 200 else {
             throw FailureFormat.text().decode(answer.status, answer.body, loginHint)
         }

@@ -47,10 +47,11 @@ struct ClusterJoin {
         let hasMet = outcome.report?.peers.contains { $0.state == "alive" } == true
         let clients = ZoneClients(outcome, seeds: seeds)
         let isShared = outcome.report?.roles.contains("private") ?? invitation.roles.contains(.private)
-        say(
-            PrivateSharing.summary(
-                isShared: isShared,
-                remedy: "run on the first machine: sudo edgenode cluster init --start --share-private"))
+        let name = outcome.configuration.node.shownName ?? "\(location.admission.key.id)"
+        let remedy =
+            "run on the first machine `sudo edgenode cluster init --start --share-private` for the members of "
+            + "its zone, or `sudo edgenode cluster grant \(name) private` for this node"
+        say(PrivateSharing.summary(isShared: isShared, remedy: remedy))
         guard command.json else { return clients.lines.forEach(Terminal.show) }
         output.changed = output.changed || outcome.changed
         output.zone = invitation.zone.text
@@ -69,18 +70,25 @@ struct ClusterJoin {
                 json: command.json)
         }
         guard isWanted != isShared else { return }
+        let fact = isShared ? "shares" : "does not share"
+        let flag = isWanted ? "--share-private" : "--no-share-private"
+        let role = isWanted ? " --role private" : ""
+        let invite = "sudo edgenode cluster invite --zone \(token.invitation.zone)\(role)"
         throw CommandFailure(
             .usage,
-            "nothing was changed, because the cluster \(isShared ? "shares" : "does not share") private content; on the "
-                + "first machine, run `sudo edgenode cluster init --start --\(isWanted ? "" : "no-")share-private`, "
-                + "and use the token that it prints")
+            "nothing was changed, because the token \(fact) private content; get another token on the first "
+                + "machine, with `\(invite)` for this node, or with "
+                + "`sudo edgenode cluster init --start \(flag)` to change that machine's whole zone")
     }
 
     /// Waits for the first contact, and reports its result.
     private func meet(_ configuration: NodeConfiguration) async throws -> ClusterSummary {
         var report = try await PeersCommand.report(of: configuration)
         var alive: [String] {
-            report.peers.filter { $0.state == "alive" }.map { $0.name ?? $0.address }.sorted()
+            // A member that has just revoked this node still counts as alive for a while.
+            let refusing = Set((report.refusedBy ?? []).map { $0.address })
+            let members = report.peers.filter { $0.state == "alive" && !refusing.contains($0.address) }
+            return members.map { $0.name ?? $0.address }.sorted()
         }
         _ = try await PeriodicTask.poll(every: .milliseconds(200), within: Self.meetingTimeout) {
             report = try await PeersCommand.report(of: configuration)
@@ -90,11 +98,12 @@ struct ClusterJoin {
             // The first member that responds introduces the others.
             try await Task.sleep(for: .seconds(1))
             report = try await PeersCommand.report(of: configuration)
+        }
+        if !alive.isEmpty {
             say("met \(pluralize(alive.count, "member")): \(abridged(alive, to: 8))")
         } else if let refusal = report.refusedBy?.first {
-            throw CommandFailure(
-                .noPermission,
-                "\(refusal.address): \(refusal.reason)\n\(configuration.mode.cluster.admissionRemedy)")
+            let remedy = configuration.mode.cluster.readmissionRemedy(after: refusal.reason)
+            throw CommandFailure(.noPermission, "\(refusal.address): \(refusal.reason)\n\(remedy)")
         } else {
             Terminal.printError(
                 "warning: this node has not met another member yet, and keeps trying. Check that one is running, and that "

@@ -87,9 +87,10 @@ struct Doctor: Sendable {
                     "repair the disk or free space on it; the node then writes the file within seconds")
             ]
         }
-        var findings = [
-            Finding.warning("node", "no node is running with this data directory", "edgenode run")
-        ]
+        // This process has given up root, and may be unable to ask systemd.
+        let isService = file == ConfigurationFile.systemWide && access("/run/systemd/system", F_OK) == 0
+        let start = isService ? "sudo systemctl start edgenode" : "edgenode run"
+        var findings = [Finding.warning("node", "no node is running with this data directory", start)]
         findings += HostingChecks.findings(cluster.configuration)
         findings += await machine.addresses()
         if cluster.configuration.isClusterMember { findings += await cluster.seeds(except: []) }

@@ -28,6 +28,16 @@ extension NodeMode.Cluster {
         }
     }
 
+    /// How this node becomes a member again after a rejection. A new token does not help a revoked key.
+    /// - Parameter reason: the text of the rejection, which may come from a peer.
+    package func readmissionRemedy(after reason: String) -> String {
+        guard case .invitation = self, reason.contains(TrustError.revoked(serial: nil).description) else {
+            return admissionRemedy
+        }
+        return "create a token with `edgenode cluster invite`; then stop this node, run "
+            + "`edgenode cluster leave`, delete node.key in its data directory, and join with the token"
+    }
+
     /// How a cloned machine gets a key of its own.
     package var cloneRemedy: String {
         switch self {

@@ -19,8 +19,9 @@ extension ProblemCode {
         summary: "a rollout has failed",
         text: "rollout {subject} failed: {reason}",
         remedy: """
-            to compare with other sites, run edgenode rollout status {subject:shell} at the head office; if a \
-            runner's program has failed, edgenode rollout run {subject:shell} --retry starts it again
+            fix that cause; the node tries again by itself, but a failed program needs edgenode rollout run \
+            {subject:shell} --retry; if the revision is bad, run edgenode rollout rollback {subject:shell} at the \
+            head office
             """)
 
     package static let activeRevisionFaulty = ProblemCode(

@@ -108,7 +108,8 @@ package struct ClusterEnrollment: Sendable {
                 .cannotCreate,
                 "this node is already in a cluster; restart it if it was running when it joined. "
                     + "If it is the token's cluster, --if-missing accepts that. "
-                    + folder.leaving("join another cluster"))
+                    + folder.leaving("join another cluster, or this one again")
+                    + "\nIf this node's key was revoked, also delete node.key in its data directory.")
         }
         try folder.create()
         try accept(token)

@@ -85,7 +85,7 @@ package struct ClusterChecks {
         let now = max(wall, TrustedClock.build)
         switch trust.admit(membership.certificate, key: key.id, now: now) {
         case .failure(let refusal):
-            findings.append(.bad("certificate", "\(refusal)", mode.admissionRemedy))
+            findings.append(.bad("certificate", "\(refusal)", mode.readmissionRemedy(after: "\(refusal)")))
         case .success(let admission):
             guard let end = admission.expires else { break }
             let day = TrustError.day(end)
@@ -115,7 +115,7 @@ package struct ClusterChecks {
         (report.refusedBy ?? []).map {
             .bad(
                 "membership", "\($0.address): \($0.reason)",
-                "if this node should be a member: " + mode.admissionRemedy)
+                "if this node should be a member: " + mode.readmissionRemedy(after: $0.reason))
         }
     }
 
