@@ -9,6 +9,7 @@ import subprocess
 import sys
 import unittest
 
+from cluster import status
 from harness import ROOT, token, token_table, wait_until
 from layer_updates import APP
 from rollouts import RolloutScenario, site_of
@@ -16,6 +17,9 @@ from upstreams import Image, Server
 
 sys.path.insert(0, str(ROOT / "scripts"))
 from bench.simulated_site import Progress, SimulatedSite, offers
+
+# This site stops reporting. For a screenshot it has the default interval, so that the page shows a realistic age.
+SILENT, SILENT_INTERVAL_MS = 7, 30_000 if os.environ.get("SCREENSHOTS") else 100
 
 # The pages allow neither scripts nor frames, so a stand-in server shows their HTML in a frame of the wanted width.
 FRAME = """<body style="margin:0"><iframe src="/page" style="border:0;width:%dpx;height:2400px" onload="
@@ -32,10 +36,11 @@ document.title = JSON.stringify({
 @unittest.skipUnless(os.access("/usr/bin/chromium", os.X_OK), "needs Debian's chromium")
 class Pages(RolloutScenario):
     def add_sites(self, numbers):
-        for number in numbers:
+        for number in sorted(numbers, key=lambda number: number != SILENT):
             chance = random.Random(number)
             figures = [chance.randrange(low << 28, high << 28) for low, high in ((8, 40), (80, 81), (90, 300), (4, 20), (1, 9))]
-            site = SimulatedSite(f"shop-{number:03}", 100 if number == 7 else 86_000_000, ["region=north" if number % 2 else "region=south"], figures=figures)
+            site = SimulatedSite(f"shop-{number:03}", SILENT_INTERVAL_MS if number == SILENT else 86_000_000, ["region=north" if number % 2 else "region=south"], figures=figures)
+            site.version = self.version
             site.link, site.address = figures[3], f"10.{number // 250}.{number % 250}.2:4891"
             for name, serial in offers(self.expect(self.hq.ask("GET", site.report()), 200).body).items():
                 site.rollouts[name] = Progress(serial, clients=chance.randrange(2, 9))
@@ -51,6 +56,8 @@ class Pages(RolloutScenario):
             if number % 100 == 99:
                 site.failed_pulls = [("quay.io/team/exporter:1", "the registry is unreachable", 2)]
             self.expect(self.hq.ask("GET", site.report()), 200)
+            if number == SILENT:
+                wait_until(lambda: site_of(self.hq, "shop-007")["state"] == "offline", "one is offline", 300)
 
     def view(self, name, path, width):
         page = self.expect(self.hq.ask("GET", path, token("operator")), 200).body
@@ -72,6 +79,7 @@ class Pages(RolloutScenario):
     def test_pages(self):
         self.office(Image("a"), Image("b"), more='[node]\nname = "head-office"\n' + token_table("operator", "admin"))
         self.frames = self.serve(Server())
+        self.version = status(self.hq)["version"]
         self.create()
         self.create("--canary", "shop-002", "--window", "22:00-06:00", source=f"{APP}:v2")
         self.hq.command("rollout", "promote", "till")
@@ -81,7 +89,6 @@ class Pages(RolloutScenario):
         for count in 3, 40, 1000:
             self.add_sites(range(before, count + 1))
             before = count + 1
-            wait_until(lambda count=count: count == 3 or site_of(self.hq, "shop-007")["state"] == "offline", "one is offline")
             for width in (1280,) if count == 40 else (1280, 390):
                 seen = self.view(f"status-{count}", "/", width)
                 self.assertEqual(len(seen["rows"]), min(count, 20))

@@ -104,6 +104,7 @@ class SimulatedSite:
     sequence: int = 0
     time_zone: str = "Europe/Oslo"
     address: str = ""
+    version: str = "0.2.0"
     # The WAN traffic in both directions, which release 0.4.0 does not report.
     link: int | None = None
     # The name, the reason and the number of clients.
@@ -146,7 +147,7 @@ class SimulatedSite:
         entries = sorted(self.rollouts.items())
         additions = self._additions()
         body = b"\1" + self.public.raw + number(self.sequence) + number(self.interval_ms) + bytes([4 + sum(additions)])
-        body += text(self.name) * 2 + text("0.2.0") + number(len(self.labels)) + b"".join(map(text, self.labels))
+        body += text(self.name) * 2 + text(self.version) + number(len(self.labels)) + b"".join(map(text, self.labels))
         body += b"".join(map(optional, self.figures)) + number(len(self.alarms) or bool(self.problem)) + text(self.problem)
         body += number(len(self.rollouts)) + b"".join(text(name) + entry.encoded() for name, entry in entries)
         process, machine = self.public.raw[:8], number(2) + self.public.raw[8:16]
