@@ -57,7 +57,11 @@ struct ClientJoin {
             if hasNewProxy, !outcome.isNew, let running {
                 _ = try await NodeClient(running, in: data).reload()
             }
-            if startsService { _ = try SystemService.start(for: file, restarts: outcome.isNew) }
+            if startsService, outcome.isNew {
+                try SystemService.restart(for: file, afterJoining: data)
+            } else if startsService {
+                _ = try SystemService.start(for: file, restarts: false)
+            }
         }
         let isRunning = running != nil || isService && !isDryRun
         if isRunning, !isDryRun {

@@ -74,7 +74,11 @@ struct SiteJoin {
         // A node that was started without systemd holds the store, so the service could not start beside it.
         let isService = SystemService.manages(file) && (isNew || running == nil || SystemService.isActive)
         let startsService = isService && (isNew || running == nil || !SystemService.isEnabled)
-        if startsService { _ = try SystemService.start(for: file, restarts: isNew) }
+        if startsService, isNew {
+            try SystemService.restart(for: file, afterJoining: data)
+        } else if startsService {
+            _ = try SystemService.start(for: file, restarts: false)
+        }
         let isRunning = isService || running != nil
         if isRunning, isConfirmed {
             // The node needs up to two minutes to give up a distributed proxy that does not work.

@@ -32,6 +32,23 @@ package enum SystemService {
         return true
     }
 
+    /// Enables the service, and starts it with the enrollment that the command has just saved.
+    ///
+    /// A running node notices the enrollment too, restarts itself and puts the site's settings on trial. Stopping it
+    /// says nothing about those settings, so the next start must not go back from them.
+    package static func restart(for file: String?, afterJoining data: DataDirectory) throws(CommandFailure) {
+        guard manages(file) else { return }
+        if systemctl("stop") {
+            var saved = SavedSettings.read(in: data.path)
+            if saved.failure?.reason == SavedSettings.Failure.interrupted {
+                saved.failure = nil
+                // If this fails, the node tries the settings again later.
+                try? SavedSettings.file(in: data.path).write(JSONCoding.encode(saved))
+            }
+        }
+        _ = try start(for: file)
+    }
+
     /// Stops the service and disables it. Blocks until the node has stopped.
     /// - Returns: false, with nothing changed, unless systemd `manages` the node.
     package static func stop(for file: String?) throws(CommandFailure) -> Bool {
