@@ -82,7 +82,12 @@ class SecondNode(NodesScenario):
         self.assertIn("mistyped", self.refusal(two, token[:-4]))
         self.assertFalse((two.folder / "conf.d").exists())
 
-        # The saved tokens of this release keep working.
+    def test_the_stored_tokens_open(self):
+        one, two = self.head_office(), self.new_machine("hq-2")
+        # A running node would restart itself, which qemu-user cannot do in test_arm64_formats.
+        one.stop()
+        token = run(one, "setup", "--add-node", "hq2.corp.example")["token"]
+        one.start()
         shutil.copyfile(ROOT / "Tests/Data/releases/head-office-nodes/head-office.json", data(one) / "head-office.json")
         self.assertIn("unknown", self.refusal(two, token))
         self.assertTrue(run(one, "setup", "--add-node", "hq2.corp.example")["joined"])
