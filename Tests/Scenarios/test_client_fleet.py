@@ -330,9 +330,9 @@ class Traffic(WanScenario):
 
         # A new machine ends the poll, so its report needs a new connection, like each report of a node that does not poll.
         connection = cost([measure(till.start, number + 1, 17) for number, till in enumerate(tills[17:])])
-        switches = [measure(till.stop, 2 - number, 18 + number) for number, till in enumerate(tills[17:])]
-        switches += [measure(till.start, number + 1, 19 - number) for number, till in enumerate(tills[:4])]
-        report = cost(switches)
-        print(f"{report:.0f} bytes for each report, and {connection:.0f} with a new connection")
-        self.assertLess(report, 3500)
+        off = cost([measure(till.stop, 2 - number, 18 + number) for number, till in enumerate(tills[17:])])
+        on = cost([measure(till.start, number + 1, 19 - number) for number, till in enumerate(tills[:5])])
+        print(f"{on:.0f} bytes for a start, {off:.0f} for a stop, and {connection:.0f} with a new connection")
+        # The week has as many starts as stops.
+        self.assertLess((on + off) / 2, 3500)
         self.assertLess(connection, 16_000)
