@@ -8,6 +8,7 @@ import threading
 import time
 import zipfile
 from contextlib import closing
+from datetime import datetime
 
 from full_stores import MIB, leave_room, mount_disk
 from harness import token, token_table, wait_until
@@ -19,6 +20,13 @@ from wan import WanScenario
 
 PACK = "/api/v1/fleet/pack"
 PENDING = b"\1\0\0\0\3"
+# The bytes of a TCP and a TLS handshake, and of one report.
+NEW_CONNECTION = 7000
+
+
+def log_time(node, message):
+    line = wait_until(lambda: next((line for line in node.log.splitlines() if message in line), None), message)
+    return datetime.fromisoformat(line.split()[0]).timestamp()
 
 
 def small(seed, size=20_000):
@@ -485,7 +493,11 @@ class Enrolled(WanScenario):
         before = site.line.traffic()
         wan.office.roll_out("shop", "site/service-0:2", *names[1:])
         used = site.line.traffic() - before
-        self.assertTrue(used.replies <= 10 and used.total <= 20_000, used)
+        seconds = log_time(site.node, "rollout shop, revision 2: complete") - log_time(wan.office, "signed revision 2")
+        # The list arrives after 2.5 round trips, and the node then waits 4 seconds before it polls again. If the CPU is too
+        # slow for that, the node reports its progress, and the result interrupts the next poll, which closes its connection.
+        self.assertLessEqual(used.connections, 0 if seconds < 2.5 * 0.6 + 4 else 1, (seconds, used))
+        self.assertTrue(used.replies <= 10 and used.total <= 20_000 + used.connections * NEW_CONNECTION, used)
         self.assertTrue(site.node.serves("site/service-0:2", image))
 
     def test_three_nodes_fetch_small_layers_once(self):
