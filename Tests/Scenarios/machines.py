@@ -153,10 +153,10 @@ class Machine:
     def get(self, name):
         return Path(f"/proc/{self.pid}/root/tmp/{name}").read_bytes()
 
-    def run(self, script, stdin="", check=True):
+    def run(self, script, stdin="", check=True, timeout=300):
         """Runs commands as root in /tmp without a terminal, and returns their output."""
         words = ["nsenter", "-t", self.pid, "-m", "-p", "-n", "-u", "-i", "bash", "-eo", "pipefail", "-c", f"cd /tmp\n{script}"]
         variables = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive"}
-        result = subprocess.run(words, env=variables, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False)
+        result = subprocess.run(words, env=variables, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=timeout, check=False)
         assert not check or result.returncode == 0, f"{script}\n{result.stdout}"
         return result.stdout

@@ -3,6 +3,7 @@
 import ctypes
 import itertools
 import os
+import re
 import subprocess
 
 CLONE_NEWNET = 0x40000000
@@ -67,3 +68,8 @@ class ShopNetwork(Network):
 
     def restore_link(self):
         self.run("nft flush chain ip shop link")
+
+    def received_bytes(self):
+        """The bytes that have come over the shop's link."""
+        with open(f"/proc/{self.pid}/net/dev") as counters:
+            return int(re.search(r"eth0: *(\d+)", counters.read())[1])

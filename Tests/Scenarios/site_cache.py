@@ -1,7 +1,6 @@
 """A site of three nodes and one client machine with docker, containerd and go, behind a link that the tests cut."""
 
 import json
-import re
 import shlex
 import subprocess
 import time
@@ -56,6 +55,17 @@ def set_firewall(machine, **rules):
     nft(machine, f"add table ip test; delete table ip test; table ip test {{ {chains}}}")
 
 
+def switch_off(node):
+    """The machine falls silent, as after a power cut."""
+    set_firewall(node, input="iifname eth0 drop", output="oifname eth0 drop")
+    node.run("systemctl kill --signal KILL edgenode; systemctl stop edgenode")
+
+
+def switch_on(node):
+    set_firewall(node)
+    node.run("systemctl start edgenode")
+
+
 def status(node):
     return json.loads(node.run("edgenode status --json || true"))["node"]
 
@@ -108,11 +118,6 @@ class SiteCache(SiteTutorial):
         finally:
             print(node.run("edgenode status", check=False), flush=True)
 
-    def received_bytes(self):
-        """The bytes that have come over the site's link."""
-        with open(f"/proc/{self.site.pid}/net/dev") as counters:
-            return int(re.search(r"eth0: *(\d+)", counters.read())[1])
-
     def use_only(self, node):
         others = ", ".join(other.address for other in self.nodes if other is not node)
         set_firewall(self.client, output=f"ip daddr {{ {others} }} ip protocol tcp reject with tcp reset")
@@ -143,13 +148,10 @@ class SiteCache(SiteTutorial):
             self.assertIn(text, output)
 
     def lose(self, node):
-        """The machine falls silent, as after a power cut."""
-        set_firewall(node, input="iifname eth0 drop", output="oifname eth0 drop")
-        node.run("systemctl kill --signal KILL edgenode; systemctl stop edgenode")
+        switch_off(node)
 
     def bring_back(self, node):
-        set_firewall(node)
-        node.run("systemctl start edgenode")
+        switch_on(node)
         self.wait_for_members()
 
     def fill_through_first_node(self, unknown=()):
@@ -170,4 +172,4 @@ class SiteCache(SiteTutorial):
         self.assertEqual([path for path, count in downloads.items() if count > 1], [])
         self.assertEqual(sum(path.endswith(".zip") for path in downloads), 3 + len(self.more_modules))
         pulled = PULLED_BYTES + len(self.more_modules) * FILE_SIZE
-        self.assertIn(self.received_bytes(), range(pulled, pulled + FILE_SIZE))
+        self.assertIn(self.site.received_bytes(), range(pulled, pulled + FILE_SIZE))

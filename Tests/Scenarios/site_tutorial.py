@@ -69,9 +69,12 @@ class SiteTutorial(unittest.TestCase):
         shop.values["CLIENT_TOKEN"] = re.search(r"edgenode-client-\S+", output)[0]
         self.tutorial.run(shop.till.run, "Add a till", 1, shop.values)
 
-    def release(self, heading, version):
+    def release(self, heading, version, values=None):
         """Returns the image's ID."""
-        self.tutorial.run(self.ci.run, heading)
+        self.tutorial.run(self.ci.run, heading, 0, values)
+        return self.pushed_id(version)
+
+    def pushed_id(self, version):
         return self.ci.run(f"docker inspect -f '{{{{.Id}}}}' {REPOSITORY}:{version}").strip().removeprefix("sha256:")
 
     def assert_served(self, till, version, image_id):

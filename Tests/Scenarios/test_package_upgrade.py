@@ -8,8 +8,8 @@ from harness import wait_until
 from machines import Machine, build_package, check_out, recipe
 from networks import Network, ShopNetwork
 from requirements import OLDER, needs_older, needs_root, needs_tools
+from upgrades import PAGE, status, upgrade, version_of
 
-PAGE = "docs/upgrade.md"
 OLDER_VERSIONS = "docs/reference/older-versions.md"
 OFFICE = "hq.corp.example:4890"
 CONFIGURE = "cat >>/etc/edgenode/cluster.toml"
@@ -36,24 +36,6 @@ parent_token_file = "/etc/edgenode/hq.token"
 [fleet]
 trusted_keys = ["%s"]
 """
-
-
-def version_of(package):
-    return package.name.split("_")[1]
-
-
-def status(machine):
-    return json.loads(machine.run("sudo -u edgenode edgenode status --json"))
-
-
-def upgrade(case, machine, package):
-    facts = "sudo -u edgenode edgenode key; find /etc/edgenode -type f | sort | xargs sha256sum"
-    before = machine.run(facts)
-    machine.put(package.name, package.read_bytes())
-    machine.run(recipe(PAGE, "Upgrade a node by hand"))
-    case.assertEqual(status(machine)["node"]["version"], version_of(package))
-    case.assertEqual(machine.run(facts), before)
-    case.assertEqual(machine.run("find /var/lib/edgenode ! -user edgenode"), "")
 
 
 @needs_older

@@ -1,5 +1,6 @@
 """Small packages of edgenode for machines.py, and the commands of docs/upgrade.md."""
 
+import json
 import re
 import shutil
 import subprocess
@@ -55,6 +56,30 @@ def install(machine, package):
     """Installs by hand, and deletes the file."""
     machine.put("edgenode.deb", package)
     machine.run("dpkg -i edgenode.deb && rm edgenode.deb")
+
+
+def version_of(package):
+    return package.name.split("_")[1]
+
+
+def status(machine):
+    return json.loads(machine.run("sudo -u edgenode edgenode status --json"))
+
+
+def change_package(case, machine, package, heading):
+    """Runs the commands of a section, which must start the package's version and keep the node's key and configuration."""
+    facts = "sudo -u edgenode edgenode key; find /etc/edgenode -type f | sort | xargs sha256sum"
+    before = machine.run(facts)
+    machine.run("rm -f edgenode_*.deb")
+    machine.put(package.name, package.read_bytes())
+    print(machine.run(recipe(PAGE, heading)), flush=True)
+    case.assertEqual(status(machine)["node"]["version"], version_of(package))
+    case.assertEqual(machine.run(facts), before)
+    case.assertEqual(machine.run("find /var/lib/edgenode ! -user edgenode"), "")
+
+
+def upgrade(case, machine, package):
+    change_package(case, machine, package, "Upgrade a node by hand")
 
 
 def create_key(office):
