@@ -25,7 +25,7 @@ class SeedListCluster(SiteCache):
         source = check_out(self, "508b56a8")
         self.new, self.package = self.package, build_package(self, source, LATEST)
         self.assertRegex(version_of(self.package), r"^0\.5\.0")
-        self.tutorial, self.old_page = Tutorial("head-office-and-sites", source), source / "docs/manual-setup.md"
+        self.tutorial, self.old_page = Tutorial("head-office-and-sites", source), source / "docs" / "manual-setup.md"
         self.create_cluster()
         self.till = self.boot("till2", self.site)
         self.till.run(f"ln -s {GO}/bin/go /usr/bin/go; systemctl start docker; useradd -m pulls")
