@@ -12,6 +12,8 @@ from released_files import RELEASES, STORES, ReleasedFiles
 SCENARIOS = {
     "0.4.0-fleet": ["test_released_fleet.From040"],
     "0.5.0-fleet": ["test_released_fleet.From050"],
+    "0.6.0": ["test_released_fleet.ClusterFrom060"],
+    "0.6.0-fleet": ["test_released_fleet.From060"],
     "508b56a8": ["test_released_machines.Kubernetes", "test_released_machines.Node"],
     "862ec42a": ["test_released_state.Cluster", "test_released_state.OneNode", "test_released_state.Bucket"],
     "base-offer": ["test_delta_bases.Pulls.test_the_offer_of_a_release_is_understood"],
@@ -38,7 +40,7 @@ SCENARIOS = {
         "test_chart_office.Sites.test_the_saved_state_revokes_the_token_of_an_earlier_secret",
         "test_chart_office.Keys.test_a_new_volume_gets_the_keys_of_a_saved_secret",
     ],
-    "head-office-nodes": ["test_second_node.SecondNode.test_its_token_expires_and_those_of_sites_outlast_the_new_name"],
+    "head-office-nodes": ["test_second_node.SecondNode.test_the_stored_tokens_open"],
     "head-office-tokens": ["test_node_tokens.Tokens.test_the_stored_formats_open"],
     "holds": ["test_protection.Pins.test_the_released_name_sets_and_owners_are_read"],
     "hosted-log": ["test_hosted_upgrade.ReleasedLog", "test_backup.OneNode.test_a_released_backup_is_restored"],

@@ -1,18 +1,21 @@
-"""Upgrades a head office and its sites as each release left them (Tests/Data/releases/README.md)."""
+"""Upgrades a head office with its sites, and a seed-list cluster, as each release left them (Tests/Data/releases/README.md)."""
 
 import json
 import shutil
 import tarfile
 from functools import partial
 
-from harness import ROOT, basic, wait_until
+from client_nodes import member_in_use
+from cluster import alive_peers, trust
+from harness import ROOT, Scenario, basic, wait_until
 from layer_updates import build, changed, layers, program
 from networks import isolate
 from requirements import needs_root
 from rollouts import FAST, key_of, progress, site_of
+from runners import start_runner
 from sites import SiteScenario, ask_tls
 from test_site_join import authority, data, is_valid
-from upstreams import digest_of
+from upstreams import Image, digest_of
 
 
 class ReleasedFleet(SiteScenario):
@@ -33,11 +36,12 @@ class ReleasedFleet(SiteScenario):
         node.environment["container"] = "other"
         return node
 
-    def released_node(self, name, address):
+    def released_node(self, name, address, port=0):
         """Starts an enrolled node. `node.ca` is what its clients trust."""
         node = self.unpack(self.machine(name), name)
         node.ca = authority(node)
         node.environment["EDGENODE_CLUSTER_LISTEN"] = f"{address}:4891"
+        node.environment["EDGENODE_NODE_LISTEN"] = f"127.0.0.1:{port}"
         node.start()
         return node
 
@@ -149,3 +153,70 @@ class From050(ReleasedFleet):
         self.assertEqual(self.site("show", "shop-oslo")["sites"][0]["ca"], "head-office")
         self.assert_serves(node, "site/till:2")
         self.assert_has_settings(node)
+
+
+@needs_root
+class From060(From050):
+    version = "0.6.0"
+
+    def released_till(self):
+        till = self.unpack(self.node(), "till-1")
+        till.write("cluster.toml", f'[node]\nname = "till-1"\n{FAST}')
+        till.start()
+        return till
+
+    def test_the_client_node_keeps_its_content_login_and_runs(self):
+        till = self.released_till()
+        self.expect(till.ask("GET", "/v2/site/till/manifests/2"), 200)
+
+        # The till has saved the ports of both nodes, and must find the one that runs.
+        hq, _ = self.released_office(), self.released_node("oslo-2", "127.0.0.2", port=4902)
+        wait_until(lambda: member_in_use(till) == 4902, "the till uses oslo-2")
+        start_runner(self, till)
+
+        def revision():
+            machines = {machine["name"]: machine for machine in self.site("show", "shop-oslo")["sites"][0]["machines"]}
+            return machines.get("till-1", {}).get("releases", {}).get("till", {}).get("revision")
+
+        image = Image("build 3")
+        self.expect(hq.push("site/till", "3", image, basic("ci", self.tokens["ci"])), 201)
+        hq.command("rollout", "create", "till", "--from", "site/till:3", "--to", "shop-*")
+        wait_until(lambda: revision() == 3, "the till has run revision 3")
+        self.assertEqual([line.split()[1] for line in (till.folder / "runs").read_text().splitlines()], ["3"])
+        self.assertEqual(self.expect(till.ask("GET", "/v2/site/till/manifests/3"), 200).body, image.manifest)
+        self.assertEqual(self.expect(till.ask("GET", f"/v2/site/till/blobs/{image.layer_digest}"), 200).body, image.layer)
+
+
+@needs_root
+class ClusterFrom060(Scenario):
+    fixture = ROOT / "Tests/Data/releases/0.6.0"
+
+    def member(self, name, number):
+        """Returns a stopped node with the configuration that all machines share, and with its data if the fixture has any."""
+        node = self.node()
+        for file in (self.fixture / "etc").iterdir():
+            node.write(file.name, file.read_text().replace("/etc/edgenode", str(node.folder)))
+        node.environment |= {"EDGENODE_NODE_NAME": name, "EDGENODE_CLUSTER_LISTEN": f"127.48.88.{number}:4891", "container": "other"}
+        node.environment["EDGENODE_NODE_DATA_DIR"] = str(node.folder / "data")
+        if (path := self.fixture / f"data/{name}.tar.gz").exists():
+            with tarfile.open(path) as archive:
+                archive.extractall(node.folder)
+        return node
+
+    def test_the_members_keep_their_trust_and_a_new_one_joins(self):
+        isolate(self)
+        first, second, third = self.member("first", 1), self.member("second", 2), self.member("third", 4)
+        for node in first, second:
+            node.start()
+        wait_until(lambda: alive_peers(first) == 1, "the members meet")
+        # The stored token expires after a week.
+        first.command("cluster", "init", "--zone", "shop-1", "--token-file", third.folder / "join.token")
+        third.start()
+        wait_until(lambda: alive_peers(third) == 2, "the new member meets both")
+        self.assertEqual(trust(third), ["trusted"] * 3)
+
+        # Only `first` has pulled this tag. The upstream is unreachable, so the answer needs the copy and the trust.
+        first.stop()
+        path = "/v2/registry.sample.test/library/base/manifests/1"
+        expected = self.expect(second.ask("GET", path), 200).body
+        wait_until(lambda: third.ask("GET", path).body == expected, "the new member serves the tag")

@@ -27,7 +27,10 @@ struct Release: Sendable, CustomTestStringConvertible {
     static let v050 = Release(
         name: "0.5.0", founderData: "first",
         founderKey: "edgenode-ed25519:mCTcE9x3B3hgdQ-u_QypkAQeLfQUDH42UM5CIEYmv1I")
-    static let all = [v48882de, vf94722c8, v030, v040, v050]
+    static let v060 = Release(
+        name: "0.6.0", founderData: "first",
+        founderKey: "edgenode-ed25519:zfPFKnmEy44Gh_knVnh4oUvCGdf-EMBS3hsHw32bsvA")
+    static let all = [v48882de, vf94722c8, v030, v040, v050, v060]
 
     var folder: String { "\(PackagingTests.root)/Tests/Data/releases/\(name)" }
     var testDescription: String { name }

@@ -29,6 +29,8 @@ struct ReleasedStoreTests {
         "oci/site/team/app:latest",
         "oci/site/team/app@sha256:d4caeb07f0acee09217fd4707082cc905f855e90ffc4530638e9e34c46b5013b",
     ]
+    private static let tillPin =
+        "oci/site/team/app@sha256:d1cfa15c3ec04b799b4f816bb981b24ecb3327397395a798e1b0efcae6e4b659"
     private static let withoutCatalog = [
         Store(release: .v48882de, name: "closed", pins: pins),
         Store(release: .v48882de, name: "killed", pins: pins.union(["go/example.com/late@*"])),
@@ -52,6 +54,8 @@ struct ReleasedStoreTests {
                     "oci/registry.sample.test/library/base:1", "oci/registry.sample.test/library/tool:1",
                 ])),
             Store(release: .v050, name: "second", pins: hostedPins),
+            Store(release: .v060, name: "first", pins: ["oci/registry.sample.test/library/base:1", tillPin]),
+            Store(release: .v060, name: "second", pins: [tillPin]),
         ] + (6...9).map { Store(release: .vf94722c8, name: "schema\($0)", schema: $0) }
 
     /// The release of the bundle, the inventory and the interrupted download.

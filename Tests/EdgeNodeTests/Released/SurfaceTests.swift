@@ -1,10 +1,10 @@
 import EdgeNode
 import Foundation
 import NodeCluster
-import NodeConfig
 import StatusReport
 import Testing
 
+@testable import NodeConfig
 @testable import NodeTestSupport
 
 @Suite("The interface of an earlier release is still there", .serialized)
@@ -18,7 +18,7 @@ struct SurfaceTests {
         try Surface(release).expect("option", in: metadata.options)
         let variables = try await node.run("config", "variables").output.split(separator: "\n").map(
             String.init)
-        try Surface(release).expect("variable", in: Set(variables + ["EDGENODE_CONFIG"]))
+        try Surface(release).expect("variable", in: Set(variables + ConfigurationReader.reserved))
     }
 
     @Test(arguments: Release.all)
@@ -76,7 +76,7 @@ struct SurfaceTests {
         #expect(released.missing(in: today).isEmpty, "\(Surface(release).advice)")
     }
 
-    @Test(arguments: [Release.vf94722c8, .v030, .v040, .v050])
+    @Test(arguments: [Release.vf94722c8, .v030, .v040, .v050, .v060])
     func keepsRoutesMetricsAndJSONFields(release: Release) async throws {
         let surface = Surface(release)
         let site = try await ReleasedSite(release, release.founderData)
