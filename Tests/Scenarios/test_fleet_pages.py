@@ -79,7 +79,7 @@ class Pages(RolloutScenario):
     def test_pages(self):
         self.office(Image("a"), Image("b"), more='[node]\nname = "head-office"\n' + token_table("operator", "admin"))
         self.frames = self.serve(Server())
-        self.version = status(self.hq)["version"]
+        self.version = status(self.hq)["version"].partition("+")[0]
         self.create()
         self.create("--canary", "shop-002", "--window", "22:00-06:00", source=f"{APP}:v2")
         self.hq.command("rollout", "promote", "till")
