@@ -94,6 +94,8 @@ class SeedListCluster(SiteCache):
         self.wait_for_members()
         self.assert_serves(first)
         puller.finish()
+        # Two of the three nodes were always running.
+        self.assertEqual([pull for pull in puller.pulls if pull.error], [])
         self.assertEqual(self.internet.downloads() - downloads, {})
         print(f"the link carried {self.site.received_bytes() - received} bytes", flush=True)
         self.assertLess(self.site.received_bytes() - received, FILE_SIZE)
