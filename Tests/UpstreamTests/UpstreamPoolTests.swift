@@ -88,6 +88,24 @@ import Upstream
         }
     }
 
+    /// A failure just after a response starts no probe, and a probe on a dead connection takes seconds.
+    @Test(arguments: [true, false])
+    func refusedConnectionShowsBeforeTheBreakerOpens(hasJustAnswered: Bool) async {
+        let failure = UpstreamFailure.unreachable(upstream: "proxy.test", reason: "connection refused")
+        let end = OneShot<Void>()
+        defer { end.fulfil(()) }
+        let pool = pool { path in
+            if path == "/" { _ = try? await end.value() }
+            return path == "/refused" ? failure : nil
+        }
+        if hasJustAnswered { #expect(await ask(pool, "good") == nil) }
+        #expect(await ask(pool, "refused") == failure)
+        #expect(pool.health.map(\.state) == [.unreachable])
+        #expect(pool.health.first?.lastFailure == failure.description)
+        #expect(await ask(pool, "good") == nil)
+        #expect(pool.health.map(\.state) == [.up])
+    }
+
     @Test func storageResponseDoesNotMarkUpstreamHealthy() async throws {
         let failure = UpstreamFailure.unreachable(upstream: "proxy.test", reason: "connection refused")
         let pool = pool { $0 == "/stored" ? nil : failure }

@@ -10,6 +10,8 @@ public final class UpstreamPool: Sendable {
     public struct Health: Sendable, Equatable {
         public enum State: String, Sendable {
             case up
+            /// The last request could not connect, but the circuit breaker has not opened.
+            case unreachable
             case backingOff = "resting"
             case probing
         }
@@ -34,12 +36,20 @@ public final class UpstreamPool: Sendable {
         let upstream: Upstream
         var breaker: CircuitBreaker
         var lastFailure: String?
+        /// When the last request that could not connect was sent.
+        var lastUnconnected: ContinuousClock.Instant?
         /// Whether the last probe got no reply at all, not even a refused connection.
         var foundNobody = false
         var probe: Task<Bool, Never>? { didSet { probedSince = probe == nil ? nil : .now } }
         var probedSince: ContinuousClock.Instant?
         /// Whether this is a parent that does not report the visibility of its content.
         var isSilent = false
+
+        /// Whether a request could not connect, and no response has arrived since it was sent.
+        var isUnreachable: Bool {
+            guard let lastUnconnected else { return false }
+            return breaker.lastAnswer.map { $0 < lastUnconnected } ?? true
+        }
     }
 
     /// How long a request waits for the probe that it triggers while the circuit breaker is open.
@@ -98,7 +108,7 @@ public final class UpstreamPool: Sendable {
         entries.withLock { $0.values.sorted { $0.upstream.name < $1.upstream.name } }.map { entry in
             let state: Health.State =
                 switch entry.breaker.state {
-                case .closed, .suspected: .up
+                case .closed, .suspected: entry.isUnreachable ? .unreachable : .up
                 case .open: .backingOff
                 case .probing: .probing
                 }
@@ -330,7 +340,10 @@ public final class UpstreamPool: Sendable {
             if case .refused = failure { answered(upstream) }
             return
         }
-        entries.withLock { $0[upstream]?.lastFailure = failure.description }
+        entries.withLock { entries in
+            entries[upstream]?.lastFailure = failure.description
+            if failure.isNobodyThere { entries[upstream]?.lastUnconnected = start }
+        }
         suspect(upstream, since: start)
     }
 

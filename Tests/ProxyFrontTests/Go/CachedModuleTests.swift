@@ -44,7 +44,7 @@ import Upstream
                 try await upstream.stop()
                 try await waitUntil {
                     _ = await node.get("/example.com/nobody/@v/list")
-                    return node.pool.health.map(\.state) != [.up]
+                    return node.pool.health.contains { $0.state == .backingOff || $0.state == .probing }
                 }
                 try await body(node)
             }
