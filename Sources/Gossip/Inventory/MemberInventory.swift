@@ -54,6 +54,9 @@ package struct MemberInventory: Sendable {
     /// Whether the log is known to be ahead of this replica.
     package var isBehind: Bool { hinted > log.sequence }
 
+    /// Whether the writer has reported its head, and this replica has caught up.
+    var isCurrent: Bool { confirmed != nil && !isBehind }
+
     /// Records a hint that the log has reached a sequence number with these low 32 bits.
     /// - Returns: whether the hint is new.
     package mutating func noteHint(_ low: UInt32) -> Bool {

@@ -56,6 +56,7 @@ public final class GossipService: Sendable {
         var isStopped = false
         var queryHandler: QueryHandler?
         var queryBudget = RateBudget()
+        var awaited: AwaitedNeighbors
 
         /// Whether the service sends and answers messages.
         var isRunning: Bool { transport != nil && !isStopped }
@@ -63,6 +64,7 @@ public final class GossipService: Sendable {
         init(core: GossipCore, rng: GossipRandom) {
             self.core = core
             self.rng = rng
+            self.awaited = AwaitedNeighbors(core.cluster)
         }
     }
 
@@ -137,6 +139,7 @@ public final class GossipService: Sendable {
             let running = self.state.value
             guard !running.isStopped else { return }
             running.transport = transport
+            running.awaited.noteStart(now: Self.now)
             for input in running.early { self.input(input) }
             running.early = []
             self.input(.wake)
@@ -185,6 +188,22 @@ public final class GossipService: Sendable {
     /// Calls `handler` for every future event. The handler runs on the event loop and must return quickly.
     public func observe(_ handler: @escaping @Sendable (GossipEvent) -> Void) {
         events.observe(handler)
+    }
+
+    /// Just after a start, waits briefly for the inventories of the saved members of this node's zone.
+    package func waitForNeighbors() async {
+        while await isAwaitingNeighbors() {
+            do { try await Task.sleep(for: .milliseconds(25)) } catch { return }
+        }
+    }
+
+    private func isAwaitingNeighbors() async -> Bool {
+        await onLoop { running in
+            guard let due = running.awaited.poll(running.core.cluster, now: Self.now) else { return false }
+            // No caller has token 0, so the result is dropped.
+            for node in due { self.input(.trial(node, .usual, token: 0)) }
+            return true
+        }
     }
 
     /// Returns the members that have an object, nearest first.
@@ -439,7 +458,10 @@ public final class GossipService: Sendable {
                     result = .failure(error)
                 }
                 self.note(result, at: endpoint)
-                self.loop.execute { self.input(.exchangeAnswer(token: token, result)) }
+                self.loop.execute {
+                    self.state.value.awaited.noteExchange(at: endpoint)
+                    self.input(.exchangeAnswer(token: token, result))
+                }
             }
         case .reply(let token, let bytes):
             running.replies.removeValue(forKey: token)?.resume(returning: bytes)

@@ -58,6 +58,7 @@ extension PeerNetwork {
     /// Returns the names whose content could be fetched from reachable members.
     /// - Parameter isVerifiable: the content can be verified, so its holder need not be trusted.
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> {
+        await gossip.waitForNeighbors()
         let believed = trustedMembers
         var found: Set<ReferenceName> = []
         var rest = names[...]
