@@ -1,5 +1,6 @@
 """Three nodes with a seed list, set up as the manual of 0.5.0 says, are upgraded with docs/upgrade.md while a till pulls."""
 
+import json
 import re
 
 from harness import wait_until
@@ -86,21 +87,40 @@ class SeedListCluster(SiteCache):
         with puller.between_pulls:
             self.assert_survives_each_loss()
         self.site.restore_link()
+        puller.wait_for_pull()
+        self.assert_nothing_crossed(downloads, received)
 
         # The first node has the root key, and returns with an empty cache.
-        puller.wait_for_pull()
         change_package(self, first, self.package, "Go back to the previous version")
         puller.note_restart(first)
         self.wait_for_members()
+        # Release 0.5.0 downloads what the till asks for until it knows what its peers have.
+        self.wait_for_inventories(first)
+        puller.wait_for_pull()
+        downloads, received = self.internet.downloads(), self.site.received_bytes()
         self.assert_serves(first)
         puller.finish()
         # Two of the three nodes were always running.
         self.assertEqual([pull for pull in puller.pulls if pull.error], [])
-        self.assertEqual(self.internet.downloads() - downloads, {})
+        self.assert_nothing_crossed(downloads, received)
+
+        self.assert_new_image_crosses_once([second, third, first])
+
+    def assert_nothing_crossed(self, downloads, received):
+        """The arguments are earlier readings of the upstream's and the link's counters."""
+        self.assertEqual(dict(self.internet.downloads() - downloads), {})
         print(f"the link carried {self.site.received_bytes() - received} bytes", flush=True)
         self.assertLess(self.site.received_bytes() - received, FILE_SIZE)
 
-        self.assert_new_image_crosses_once([second, third, first])
+    def wait_for_inventories(self, node):
+        def report(member):
+            return json.loads(member.run("edgenode peers --json"))
+
+        def is_current():
+            known = sorted(peer["holds"] for peer in report(node)["peers"])
+            return known == sorted(report(other)["holds"] for other in self.nodes if other is not node)
+
+        wait_until(is_current, f"{node.name} knows what its peers have")
 
     def trust_members(self):
         def warnings():
