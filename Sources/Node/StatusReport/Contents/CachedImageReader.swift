@@ -62,18 +62,26 @@ struct CachedImageReader {
     mutating func image(_ digest: Digest) throws -> CachedImage {
         if let known = images[digest] { return known }
         var (image, graph) = (CachedImage(), ImageGraph([digest]))
+        var lacksPart = false
         while let node = graph.next() {
-            guard let manifest = try manifest(node.digest) else { continue }
+            guard let manifest = try manifest(node.digest) else {
+                let isCachedBlob = try node.isBlob && size(node.digest) != nil
+                if !node.isAttachment, !isCachedBlob { lacksPart = true }
+                continue
+            }
             let blobs = graph.add(manifest, for: node)
             guard manifest.manifests.isEmpty else { continue }
             let isWhole = try blobs.allSatisfy { try $0.isForeign || size($0.digest) != nil }
             if isWhole { image.isWhole = true }
+            if node.isAttachment { continue }
+            if !isWhole { lacksPart = true }
             guard let name = try (node.entry?.platform ?? platform(of: manifest))?.label else { continue }
             if isWhole, !image.platforms.contains(name) { image.platforms.append(name) }
             if !isWhole, !image.partial.contains(name) { image.partial.append(name) }
         }
         for part in graph.digests { image.bytes += try size(part) ?? 0 }
-        image.isWhole = image.isWhole && image.partial.isEmpty || !image.platforms.isEmpty
+        // One platform is enough for a machine. Without one, a client may need any part.
+        image.isWhole = image.isWhole && !lacksPart || !image.platforms.isEmpty
         images[digest] = image
         return image
     }
