@@ -35,6 +35,14 @@ class NodesScenario(OfficeScenario):
         self.assertNotEqual(result.returncode, 0)
         return result.stderr
 
+    def learns(self, shop, node):
+        """`join` returns before the head office has replicated with the node, which comes before the site's new profile."""
+        enrollment = data(shop) / "site/enrollment.json"
+        try:
+            wait_until(lambda: f"127.0.0.1:{node.port}" in enrollment.read_text(), "the site learns the node")
+        except AssertionError as error:
+            raise AssertionError("\n".join([str(error), self.hq.log, node.log, shop.log])) from None
+
 
 class SecondNode(NodesScenario):
     def test_it_replaces_the_first(self):
@@ -51,7 +59,7 @@ class SecondNode(NodesScenario):
             self.assertIn("another machine has used the token", self.refusal(self.new_machine("other"), token))
         self.assertIn("is a head office already", self.refusal(one, added["token"]))
 
-        wait_until(lambda: f"127.0.0.1:{two.port}" in (data(shop) / "site/enrollment.json").read_text(), "the site learns the node", 30)
+        self.learns(shop, two)
         self.shows(two, "0 missing, 0 unavailable, 0 under-replicated")
         self.assertNotIn("differs", one.command("status").stdout)
         one.write("conf.d/more.toml", token_table("auditor"))
