@@ -38,6 +38,13 @@ extension GoModuleResponder {
         throw refusedPrivate(module, module.text, context, admission)
     }
 
+    /// Stores a file that the response to `request` depends on. A failure leaves the file uncached.
+    func fetchWhole(_ resource: GoResource, for request: Request, _ admission: Admission) async {
+        let context = Caller.client(request).context(revalidates: false)
+        guard let opened = try? await open(resource, context, admission, isAudited: false) else { return }
+        _ = try? await opened.complete()
+    }
+
     /// - Parameter isAudited: whether a cache hit is recorded in the audit log.
     func open(_ resource: GoResource, _ context: Request, _ admission: Admission, isAudited: Bool = true)
         async throws(GoProxyError) -> OpenedContent

@@ -328,10 +328,9 @@ public final class GoModuleResponder: Responder {
         let readsAhead = cached == nil ? await readAhead(after: resource, request) : false
         if resource.kind == .zip { return await zip(resource, cached, request, admission) }
         let file = RequestedFile(
-            resource: resource, admission: admission, sources: sources, readAhead: readAhead
-        ) {
-            admission == .command ? admission : await self.admission(of: request, to: $0)
-        }
+            resource: resource, admission: admission, sources: sources, readAhead: readAhead,
+            fetchZip: { await self.fetchWhole($0, for: request, $1) },
+            admit: { admission == .command ? admission : await self.admission(of: request, to: $0) })
         switch await names.answer(
             file, cached: cached, mayAsk: !request.forbidsFetching, isRefresh: request.wantsRenewal)
         {

@@ -16,6 +16,8 @@ struct RequestedFile: NamedResource {
     let admission: Admission
     let sources: ModuleSources
     let readAhead: ModuleReadAhead
+    /// Stores a zip, if the client may download it.
+    let fetchZip: @Sendable (GoResource, Admission) async -> Void
     /// Returns the client's admission to another module, or nil if it has no access.
     let admit: @Sendable (ModulePath) async -> Admission?
     /// Reserves memory for a large download until it is stored or the request ends.
@@ -279,10 +281,21 @@ struct RequestedFile: NamedResource {
                 return refusal
             }
         }
+        if let refusal = await enclosingModuleRefusal(asksPeers: false) { return refusal }
+        guard coordinator.peers != nil else { return nil }
+        return await enclosingModuleRefusal(asksPeers: true)
+    }
+
+    /// Returns "not found" if the requested path is a directory of a module with a shorter path.
+    private func enclosingModuleRefusal(asksPeers: Bool) async -> UpstreamErrorResponse? {
         var parent = resource.module.text[...]
         while let slash = parent.lastIndex(of: "/") {
             parent = parent[..<slash]
-            guard let path = try? ModulePath(String(parent)), let admission = await admit(path),
+            guard let path = try? ModulePath(String(parent)), let admission = await admit(path) else {
+                continue
+            }
+            if asksPeers { await fetchZipOfPeers(path, admission) }
+            guard
                 let module = try? await CachedModule(
                     path, in: coordinator, admits: { admission.includes($0.access) })
             else { continue }
@@ -295,6 +308,29 @@ struct RequestedFile: NamedResource {
             return refusal
         }
         return nil
+    }
+
+    /// Fetches the zip of an enclosing module that the client would use, if only peers have it.
+    private func fetchZipOfPeers(_ path: ModulePath, _ admission: Admission) async {
+        guard let peers = coordinator.peers, let latest = try? GoResource(.latest(path)),
+            var module = try? await CachedModule(
+                path, in: coordinator, admits: { admission.includes($0.access) })
+        else { return }
+        let own = module.zips
+        var wanted = resource.version
+        if wanted == nil {
+            let query = RequestedFile(
+                resource: latest, admission: admission, sources: sources, readAhead: readAhead,
+                fetchZip: fetchZip, admit: admit)
+            let others = await query.versions(atOthers: nil, without: module)
+            module.add(others)
+            wanted = await module.latest()
+        }
+        guard let version = wanted, !own.contains(version),
+            let file = try? ModuleFile(ModuleIdentity(path: path, version: version), .zip)
+        else { return }
+        let available = await peers.cached([file.name], isVerifiable: check.hasDatabase(path))
+        if !available.isEmpty { await fetchZip(file.resource, admission) }
     }
 
     var isMutable: Bool { !resource.isImmutable }
