@@ -36,6 +36,8 @@ class SitesByRollout(EnrolledUpgrade):
         self.assert_served_without_link_and_first_node(3)
         for shop in self.shops:
             shop.puller.finish()
+        # One of Bergen's two nodes was always running.
+        self.assertEqual([pull for pull in self.shops[1].puller.pulls if pull.error], [])
         self.set_up_tills_again()
         self.chapter.eventually(self.office.run, "Upgrade a head office and its sites")
         self.release_as_delta()
