@@ -200,7 +200,7 @@ class Docker(TunnelScenario):
         self.assertIn(("CONNECT", "unknown.example:443", None), proxy.requests)
         ca = settings_of(self.shop)["registryAuthority"].splitlines()[1]
         trusting = self.till.run(f"grep -RlsF -e {ca} /etc/ssl /etc/docker /usr/local/share || true").split()
-        self.assertEqual({path.rsplit("/", 2)[0] for path in trusting}, {"/etc/docker/certs.d"})
+        self.assertEqual({"/".join(path.split("/")[:4]) for path in trusting}, {"/etc/docker/certs.d", "/etc/docker/edgenode-ca"})
         self.apply("uninstall")
         self.assertEqual(self.till.run("docker info --format '{{.HTTPSProxy}}'").strip(), proxy.url)
 
