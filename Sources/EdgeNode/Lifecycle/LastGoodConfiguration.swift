@@ -38,8 +38,7 @@ struct LastGoodConfiguration: Sendable {
         if let file, (try? Self.read(file)) == files { return }
         let staging = directory + ".new"
         try Self.remove(staging)
-        try FileManager.default.createDirectory(
-            atPath: staging + "/conf.d", withIntermediateDirectories: true)
+        try DataDirectory(staging + "/conf.d").create()
         for (path, text) in files { try AtomicFile.write(Array(text.utf8), to: "\(staging)/\(path)") }
         try remove()
         try FileManager.default.moveItem(atPath: staging, toPath: directory)

@@ -12,11 +12,12 @@ import class FoundationEssentials.FileManager
 package struct SecretPermissions {
     /// The node's own entries in the data directory, which may be shared with other files.
     private static let directories: Set = [
-        "cluster", "tls", "site", "client", "fleet", "identity", "webhooks",
+        "cluster", "tls", "site", "client", "fleet", "identity", "webhooks", "last-good-configuration",
+        DiskReserve.directoryName,
     ]
     private static let prefixes = [
         "node.key", "identity.copy", "names.json", "run.json", "push-logins.json",
-        "verified-credentials.json",
+        "verified-credentials.json", "head-office.json",
         "audit.log", "history", "pins.json", "keep.json", "first-seen", "replaced-identity-", "left-cluster-",
     ]
     /// These can hold millions of files, so only the directories themselves are restricted.
