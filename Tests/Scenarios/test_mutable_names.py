@@ -283,8 +283,13 @@ class Upgrade(NameScenario):
         self.pull(three, reference="own")
         self.wait_for_inventories(one, two, three)
         self.cut()
-        self.expect(three.ask("GET", f"{APP}/manifests/prod"), 503)
-        self.assertIn("n1 has it cached, but a single peer is not trusted", three.log)
+
+        def explains_refusal():
+            self.expect(three.ask("GET", f"{APP}/manifests/prod"), 503)
+            return "n1 has it cached, but a single peer is not trusted" in three.log
+
+        # The log is written in the background, and a busy peer may answer too late for one request.
+        wait_until(explains_refusal, "the node logs why it refuses the tag")
         self.assertIn("edgenode cluster trust", three.log)
 
         for name in "n1", "n3":
