@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shutil
 import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
@@ -60,6 +61,9 @@ class Scenarios(Source):
         self.environment = {"PATH": "/usr/bin:/bin", "PYTHONPATH": self.directory, "EDGENODE": os.path.abspath(node)}
         paths = [*OTHER_BUILDS, *INSTALLATIONS, "SCREENSHOTS"]
         self.environment |= {name: os.path.abspath(path) for name in paths if (path := os.environ.get(name))}
+        # Swift's toolchain, which links the release program, is often installed outside of /usr.
+        if clang := shutil.which("clang"):
+            self.environment["TEST_CLANG"] = os.path.abspath(clang)
         if os.environ.get("EDGENODE_SOAK") == "1":
             self.environment["EDGENODE_SOAK"] = "1"
 

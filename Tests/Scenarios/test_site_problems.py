@@ -1,6 +1,7 @@
 """The head office shows every problem of a site, each with its remedy (docs/rollouts.md)."""
 
 import json
+import re
 import shutil
 import sys
 
@@ -83,8 +84,13 @@ class Alarms(SettingsScenario):
         flip_bit(shop, image)
         shop.command("verify", check=False)
         wait_until(lambda: health(self.hq).get("alarm_details"), "the alarm arrives")
-        wait_until(lambda: site_of(self.hq, "shop")["state"] == "ok", "the site is ok")
-        self.assertRegex(health(self.hq)["problem"], r"^\d{4}-.*corrupt")
+
+        def is_ok_with_alarm():
+            """The alarm can arrive before the node reports that it is repairing the revision."""
+            site = site_of(self.hq, "shop")
+            return site["state"] == "ok" and re.match(r"\d{4}-.*corrupt", site["nodes"][0]["health"]["problem"])
+
+        wait_until(is_ok_with_alarm, "the site is ok, and shows the dated alarm")
         for view in self.hq.command("fleet").stdout, self.shown():
             self.assertRegex(view, r"alarm at \d{4}-\d\d-\d\dT[\d:]+Z: .*corrupt")
             self.assertIn("sudo edgenode site alarms shop --seen\n", view)

@@ -1,5 +1,6 @@
 """A small C program that is linked like the release program behaves as it does with Debian 12's shared libraries."""
 
+import os
 import shutil
 import subprocess
 import tempfile
@@ -10,6 +11,7 @@ from emulation import SYSROOT, emulate
 from harness import ROOT
 
 LIBRARIES = [f"-l{name}" for name in ("isal", "lz4", "m", "psl", "sodium", "sqlite3", "yaml", "zstd")]
+SEARCH_PATH = f"{Path(os.environ.get('TEST_CLANG', '/usr/bin/clang')).parent}:{os.environ['PATH']}"
 
 
 class StaticLibraries(unittest.TestCase):
@@ -17,7 +19,7 @@ class StaticLibraries(unittest.TestCase):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
 
     def output(self, *words: str | Path) -> str:
-        result = subprocess.run(words, capture_output=True, text=True, check=False)
+        result = subprocess.run(words, env=os.environ | {"PATH": SEARCH_PATH}, capture_output=True, text=True, check=False)
         self.assertEqual(result.returncode, 0, result.stderr)
         return result.stdout
 
