@@ -19,7 +19,7 @@ from harness import ROOT, Scenario, basic, token, token_table
 from identity_provider import Provider, bearer, key, key_set
 from provider_profiles import GUIDS
 from requirements import IS_SOAK
-from upstreams import Image, ModuleProxy, Registry, module_zip
+from upstreams import Image, ModuleProxy, Registry, digest_of, module_zip
 
 
 def oidc_token(seconds=86400, **claims):
@@ -285,10 +285,12 @@ class AccessMatrix(Scenario):
                 image = Image(caller.name, layer=Image(other.name[4:]).layer)
                 repository = f"{target.name[4:]}/copy-{number}-{caller.name}-{index}"
                 mount = f"/v2/{repository}/blobs/uploads/?mount={image.layer_digest}"
-                self.expect(node.upload(repository, image.config, caller.header), 201)
+                upload = f"/v2/{repository}/blobs/uploads/?digest={digest_of(image.config)}"
+                self.expect(node.ask("POST", upload, caller.header, image.config, source=source), 201)
                 for path in (mount, f"{mount}&from={other.name[4:]}"):
                     reply = self.expect(node.ask("POST", path, caller.header, source=source), 202)
                     node.ask("DELETE", reply.headers["Location"], caller.header, source=source)
-                self.expect(node.put(repository, "1", image, caller.header), 404)
+                manifest = f"/v2/{repository}/manifests/1"
+                self.expect(node.ask("PUT", manifest, caller.header, image.manifest, {"Content-Type": image.type}, source), 404)
                 self.assertNotIn((repository.split("/", 1)[1], image.layer_digest), self.pushed.blobs)
                 self.count += 4

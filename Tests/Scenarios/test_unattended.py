@@ -75,6 +75,7 @@ class Unattended(unittest.TestCase):
         }
         node = self.boot("shop-pi", shop, seed, "cloud-root")
         node.run = None
+        self.addCleanup(lambda: print(Machine.run(node, "journalctl -u edgenode -n 40", check=False), flush=True))
         wait_until(lambda: path_on(node, "/etc/docker/edgenode-proxy.env").exists() and not path_on(node, "/etc/edgenode/join.token").exists(), "the node enrolls", 280)
         (name,) = set(self.states()) - known
         till = self.boot("till", shop)
