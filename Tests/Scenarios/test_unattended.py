@@ -155,9 +155,11 @@ class Unattended(unittest.TestCase):
         self.install_head_office()
         shutil.copytree(backup, path_on(self.office, "/srv/backup/edgenode"))
         self.office.run("chown -R edgenode /srv/backup\n" + recipe("docs/backup.md", "Replace a machine"))
-        wait_until(lambda: second in self.states(), "the second shop returns", 280)
+        # The head office has a new address, and the client script renews its entry in /etc/hosts every ten minutes.
+        wait_until(lambda: second in self.states(), "the second shop returns", 600 + 280)
         self.tills_pull("restoring the old backup")
         wait_until(lambda: "40 Mbit/s" in self.office.run("edgenode fleet"), "the settings return", 280)
+        wait_until(lambda: self.states()[first] != "offline", "the first shop returns", 600 + 280)
         self.office.run("edgenode fleet approve --all")
         self.push(3)
         self.roll_out()
