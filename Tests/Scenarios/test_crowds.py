@@ -39,7 +39,8 @@ class Crowds(ZoneScenario):
         self.assertLess(max(node.link.sent for node in nodes) / len(self.image.layer), 3.5)
 
     def test_a_crowd_outlives_its_lease_holder(self):
-        first, *others = self.prepare(10, 10_000_000, 8e6)
+        # What only the holder has is downloaded again. On a slow link, that is little even if its followers lack CPU time.
+        first, *others = self.prepare(10, 10_000_000, 2e6)
         with ThreadPoolExecutor(2) as pool:
             self.lead(pool, first)
             crowd = pool.submit(together, self.fetch, others)
