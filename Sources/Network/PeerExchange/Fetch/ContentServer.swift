@@ -104,7 +104,7 @@ package final class ContentServer: Sendable {
         case .notCached: return .notCached
         case .denied(let reason): return .denied(reason)
         case .cached(let body):
-            if !body.isComplete, knownBytes > 0 { await body.waitForMore(than: knownBytes, within: timeout) }
+            if !body.isComplete, timeout > .zero { await body.waitForMore(than: knownBytes, within: timeout) }
             var found = FindResponse(
                 metadata: body.metadata, transfer: body.transfer, isComplete: body.isComplete,
                 isFed: body.isFed, isFollowing: body.isFollowing,

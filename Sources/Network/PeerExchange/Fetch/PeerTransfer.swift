@@ -323,10 +323,10 @@ package final class PeerTransfer: Sendable {
                 continue
             }
             do throws(PeerFailure) {
+                let wait = wantsList && listMayContinue ? .zero : timeout.poll
                 let request = PeerRequest.find(
-                    ask, knownBytes: wantsList && listMayContinue ? 0 : bytes,
-                    knownPieces: wantsList ? pieces : count,
-                    timeout: UInt32(timeout.poll / .milliseconds(1)), wantsBytes: false)
+                    ask, knownBytes: bytes, knownPieces: wantsList ? pieces : count,
+                    timeout: UInt32(wait / .milliseconds(1)), wantsBytes: false)
                 let began = ContinuousClock.now
                 let reply = try await caller.call(
                     request, of: node,

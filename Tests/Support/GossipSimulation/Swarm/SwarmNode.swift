@@ -143,7 +143,7 @@ final class SwarmNode {
     ) {
         guard position < min(peers.count, SourceSelection.askedLimit) else { return fail(silent) }
         let peer = peers[position]
-        poll(peer, knownBytes: 0, knownPieces: 0, timeout: .seconds(2)) { [self] result in
+        poll(peer, knownBytes: nil, knownPieces: 0, timeout: .seconds(2)) { [self] result in
             guard case .success(let report?) = result, accepts(report) else {
                 let isSilent = if case .failure = result { true } else { false }
                 return find(
@@ -185,8 +185,9 @@ final class SwarmNode {
     }
 
     /// Sends a `find` request. The report is nil if the peer has nothing to offer.
+    /// - Parameter knownBytes: the peer waits until it has more than this. With nil, it responds at once.
     func poll(
-        _ peer: SwarmNode, knownBytes: Int64, knownPieces: Int, timeout: Duration,
+        _ peer: SwarmNode, knownBytes: Int64?, knownPieces: Int, timeout: Duration,
         then use: @escaping (Result<Report?, Timeout>) -> Void
     ) {
         call(
@@ -196,7 +197,7 @@ final class SwarmNode {
     }
 
     /// Answers as `ContentServer.find` does.
-    private func answer(knownBytes: Int64, knownPieces: Int, _ reply: @escaping (Int64, Report?) -> Void) {
+    private func answer(knownBytes: Int64?, knownPieces: Int, _ reply: @escaping (Int64, Report?) -> Void) {
         guard isStarted else { return reply(0, nil) }
         var isAnswered = false
         let answer = { [self] in
@@ -212,7 +213,7 @@ final class SwarmNode {
             guard list?.signer == number, hashed.until > network.now else { return reply(size, report) }
             network.after(hashed.until - network.now) { reply(size, report) }
         }
-        guard !hasBegun || !isComplete && knownBytes > 0 && present.count <= knownBytes else {
+        guard !hasBegun || !isComplete && present.count <= knownBytes ?? -1 else {
             return answer()
         }
         waiting.append(answer)

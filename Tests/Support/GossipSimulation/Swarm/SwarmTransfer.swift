@@ -54,7 +54,7 @@ final class SwarmTransfer {
             return network.after(.milliseconds(50)) { self.follow(peer, knownBytes: knownBytes) }
         }
         node.poll(
-            peer, knownBytes: wantsList && listMayContinue ? 0 : knownBytes,
+            peer, knownBytes: wantsList && listMayContinue ? nil : knownBytes,
             knownPieces: wantsList ? read : plan.pieceCount,
             timeout: timeout.answer + timeout.poll
         ) { [self] result in
