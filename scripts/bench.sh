@@ -54,10 +54,8 @@ if [ -n "${forbidden:-}" ]; then rm -f /usr/sbin/policy-rc.d && trap - EXIT; fi
 if [ -z "${EDGENODE:-}" ]; then
     # The binary that `make install` and the Debian package bring.
     EDGENODE=$("$root/packaging/build-program.sh")
-    if [[ " $* " = *" --long "* ]]; then
-        GOSSIPTRACE=${GOSSIPTRACE:-$("$root/packaging/build-program.sh" GossipTrace)}
-        export GOSSIPTRACE
-    fi
+    GOSSIPTRACE=${GOSSIPTRACE:-$("$root/packaging/build-program.sh" GossipTrace)}
+    export GOSSIPTRACE
 fi
 export EDGENODE
 # Sockets for the load with 1,000 connections, and open files for nginx.

@@ -15,10 +15,10 @@ from .processes import Failed
 
 
 def simulate(run: Run, nodes: int, megabytes: int, wan: int, lan: int, seed: int) -> dict[str, float]:
-    """The rates are in Mbit/s. With --long, scripts/bench.sh builds the program."""
+    """The rates are in Mbit/s."""
     trace = os.environ.get("GOSSIPTRACE", f"{run.bench.root}/.build/release/GossipTrace")
     if not os.access(trace, os.X_OK):
-        raise Failed("GOSSIPTRACE names no program; run scripts/bench.sh with --long")
+        raise Failed("GOSSIPTRACE names no program; build it with `packaging/build-program.sh GossipTrace`")
     outcome: dict[str, float] = json.loads(subprocess.check_output([trace, "swarm", *map(str, (nodes, megabytes, wan, lan, seed))]))
     if outcome["unfinished"]:
         raise Failed(f"{outcome['unfinished']} of {nodes} simulated nodes did not get the layer")
