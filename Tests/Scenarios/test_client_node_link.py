@@ -16,13 +16,14 @@ from client_nodes import (
     problems,
 )
 from cluster import status
-from harness import PROGRAM, ROOT, token, token_table, wait_until
+from harness import PROGRAM, ROOT, basic, token, token_table, wait_until
 from requirements import LATEST, needs_latest
 from rollouts import fleet, hours, key_of, pins, progress
 from runners import start_runner
 from test_release_runner import runs
 from test_site_diagnostics import ask, messages, states
-from upstreams import Image
+from test_site_names import told
+from upstreams import Image, Registry
 
 RELEASED = ROOT / "Tests/Data/releases/client-link"
 HOSTED = '[registry]\nhosts = ["edge.test"]\n[[registry.hosted]]\nname = "site"\npush = ["anyone"]\n'
@@ -128,6 +129,32 @@ class EnrolledSite(LinkScenario):
         hq.command("rollout", "rollback", "till")
         self.has_run(till, 1, 2, 1, 2, 3)
         self.wait(hq, "--run")
+
+    def test_the_first_rollout_from_a_private_registry_names_it_to_a_till(self):
+        registry = self.serve(Registry([basic("edge", "secret")]))
+        registry.add("retail/pos", "1", IMAGES[0])
+        hq = self.head_office(options=["--site-scope", "rollouts"])
+        # A node that applies its names periodically can be in time for one rollout by chance.
+        hosts = [f"registry-{number}.corp.example" for number in range(4)]
+        login = f'user = "edge"\npassword_file = "{hq.write("password", "secret")}"'
+        path = hq.folder / "cluster.toml"
+        path.write_text(path.read_text() + "".join(registry.table(host, login) for host in hosts))
+        hq.command("reload")
+
+        till = self.till(self.enrolled_site())
+        (member,) = self.members
+        # A node writes setup.json only on a machine whose clients are configured.
+        (data_directory(till) / "setup-result.json").write_text('{"entries": []}')
+        facts = data_directory(till) / "setup.json"
+        wait_until(facts.exists, "the till writes the settings of its clients")
+
+        for number, host in enumerate(hosts):
+            self.assertNotIn(host, facts.read_text())
+            hq.command("rollout", "create", f"pos-{number}", "--from", f"{host}/retail/pos:1", "--to", "shop")
+            self.wait(hq, name=f"pos-{number}")
+            self.assertIn(host, told(member))
+            wait_until(lambda host=host: host in facts.read_text(), f"the till learns of {host}")
+            self.assertEqual(self.expect(till.ask("GET", f"/v2/retail/pos/manifests/1?ns={host}"), 200).body, IMAGES[0].manifest)
 
     def test_settings_and_diagnostics_reach_a_till(self):
         hq = self.head_office()

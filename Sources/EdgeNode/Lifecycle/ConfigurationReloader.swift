@@ -29,6 +29,8 @@ final class ConfigurationReloader: Sendable {
     private static let certificateSource = ProblemSource.node("certificate files")
     private static let secretSource = ProblemSource.node("secret files")
 
+    /// Increases when the node has begun to serve with another configuration or other learned names.
+    let changes = Watched(0)
     private let parts: NodeComponents
     private let reading: Reading?
     private let logger: Logger
@@ -196,6 +198,7 @@ final class ConfigurationReloader: Sendable {
         fronts.control.replace(try controlResponder())
         fronts.warming.apply(parts.warmingEnvironment)
         parts.clients.recheck()
+        changes.update { $0 += 1 }
     }
 
     private func showCertificate(of configuration: NodeConfiguration, _ server: HTTPServer)

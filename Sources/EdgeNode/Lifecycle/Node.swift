@@ -251,7 +251,7 @@ package final class Node: Sendable {
                 group.addTask { await parts.clients.run() }
                 group.addTask {
                     await SetupPublisher.run(
-                        logger: logger, configuration: { parts.configuration },
+                        logger: logger, changes: reloader.changes, configuration: { parts.configuration },
                         rolloutRegistries: { parts.rolloutRegistries })
                 }
                 group.addTask { await parts.certificates.run() }

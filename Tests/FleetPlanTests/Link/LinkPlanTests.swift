@@ -203,6 +203,19 @@ import Testing
         #expect(link.times(of: .fetchLists) == [time])
     }
 
+    @Test func aClientNodeHearsOfANewProfileRightAfterARelease() {
+        var link = SimulatedLink.connected()
+        link.view.isClientNode = true
+        link.reply.offers = ["till": 1]
+        link.announceNews()
+        link.run(seconds: 1)
+        #expect(link.times(of: .poll) == [10])
+
+        link.offer([])
+        link.run(seconds: 1)
+        #expect(link.times(of: .profile(.download)) == [11])
+    }
+
     @Test func aRejectedListIsRememberedForTenIntervals() {
         var link = SimulatedLink.connected()
         link.view.isRelay = true

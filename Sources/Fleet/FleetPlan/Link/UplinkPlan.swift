@@ -273,7 +273,9 @@ struct UplinkPlan: Sendable {
     }
 
     private mutating func chooseWait(hasPaused: Bool, _ context: Context, _ step: inout LinkStep) -> State {
-        if !hasPaused, accepted?.reply.offers.isEmpty == false { return pause(.installation, step) }
+        // A client node installs nothing, and only a poll tells it of the release's registries and activation.
+        let isInstalling = !step.view.isClientNode && accepted?.reply.offers.isEmpty == false
+        if !hasPaused, isInstalling { return pause(.installation, step) }
         guard session != nil else { return pause(.interval, step) }
         if let configuration = coveringConfiguration(context, step.view) {
             keeper = nil

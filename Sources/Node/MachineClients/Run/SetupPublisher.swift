@@ -27,18 +27,24 @@ package struct SetupPublisher {
     }
 
     /// Runs until the task is cancelled.
-    /// - Parameter rolloutRegistries: returns the registries of the active rollouts.
+    /// - Parameters:
+    ///   - changes: increases when the configuration has changed, which starts the next poll at once.
+    ///   - rolloutRegistries: returns the registries of the active rollouts.
     package static func run(
-        logger: Logger, configuration: @Sendable () -> NodeConfiguration,
+        logger: Logger, changes: Watched<Int>, configuration: @Sendable () -> NodeConfiguration,
         rolloutRegistries: @Sendable () -> Set<String>
     ) async {
         var publisher = SetupPublisher(dataDirectory: configuration().node.dataDirectory, logger: logger)
         let resultFile = "\(publisher.dataDirectory)/\(SetupResult.fileName)"
         await PeriodicTask.run {
+            let seen = changes.value
             do { try await publisher.poll(configuration(), rolloutRegistries) } catch {
                 logger.problems.set(Problem(.localClientsOutdated, ["reason": "\(error)"]), for: source)
             }
-            if publisher.isConfigured { return pollInterval }
+            if publisher.isConfigured {
+                _ = try? await changes.wait(within: PeriodicTask.timeout(pollInterval)) { $0 != seen }
+                return Duration.zero
+            }
             return await FilePoller.wait { access(resultFile, F_OK) == 0 } ? .zero : nil
         }
     }

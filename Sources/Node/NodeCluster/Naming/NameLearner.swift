@@ -164,10 +164,13 @@ package final class NameLearner: NameChecker {
         state.withLock { exchange(&$0.haveMembersChanged, with: false) }
     }
 
-    /// - Parameter isAnnounced: whether the table has changed, so that a request in flight may be too old.
+    /// - Parameter isAnnounced: whether the table has changed, so that a request in flight may be too old. Such a table
+    ///   is applied before this returns, and so before the node reports on the rollout that has changed it.
     package func fetchTable(of parent: Upstream, isAnnounced: Bool) async {
         let names = state.withLock { $0.parents }.first { $0.parent == parent }
         await names?.fetchTable(isAnnounced: isAnnounced)
+        // Applying a table causes another poll, so `run` limits the rate for the polled ones.
+        if isAnnounced { await update() }
     }
 
     // MARK: NameChecker
