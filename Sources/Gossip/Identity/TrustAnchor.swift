@@ -45,6 +45,8 @@ public struct ClusterCredentials: Sendable {
     package func trust(strictExpiry: Bool) -> Trust {
         var trust = Trust(anchor: anchor, cluster: cluster, strictExpiry: strictExpiry)
         if keyring.value.generation > 0 { trust.roots = keyring.value.roots }
+        // Otherwise this node would admit a second user of its own invitation.
+        if let certificate { _ = trust.admit(certificate, key: id, now: certificate.joined) }
         return trust
     }
 

@@ -131,6 +131,16 @@ import Testing
         }
     }
 
+    @Test func nodeRejectsSecondUserOfItsOwnInvitation() throws {
+        let credentials = try cluster.credentials()
+        let serial = try #require(credentials.certificate).serial
+        let second = try cluster.member(serial: serial)
+        var trust = credentials.trust(strictExpiry: false)
+        #expect(
+            trust.admit(second.certificate, key: second.key.id, now: cluster.start).failure
+                == .invitationUsed(serial))
+    }
+
     @Test func acceptsAndPersistsOnlyNewerRootSignedRevocationList() throws {
         let (key, certificate) = try cluster.member()
         var trust = cluster.trust()
