@@ -8,6 +8,7 @@ import ProxyFront
 import PullThrough
 import ServerTesting
 import Support
+import Synchronization
 import Testing
 import Upstream
 
@@ -204,6 +205,29 @@ import Upstream
         }
     }
 
+    @Test func fetchesCorruptBodyAgainFromAnotherPeerDuringOutage() async throws {
+        let hasLied = Mutex<@Sendable () -> Bool>({ false })
+        // The first node answers until its bad data is noticed, and the second one from then on.
+        let wrap: @Sendable (Int, StoreContent) -> any LocalContent = { number, content in
+            GatedContent(content: LyingContent.ofFirst(number, content)) {
+                hasLied.withLock { $0() } == (number != 1)
+            }
+        }
+        try await site(3, wrap: wrap) { site in
+            let (liar, honest, asker) = (site.members[0].id, site.members[1].id, site.members[2])
+            for number in [1, 0] {
+                #expect(await site.nodes[number].ask(layer).isComplete)
+                try await site.nodes[number].waitUntilQuiet()
+                try await asker.waitUntilItKnows(image.layerDigest(), at: site.members[number].id)
+            }
+            hasLied.withLock { $0 = { asker.counters.peers[liar]?.badDataCount ?? 0 > 0 } }
+            site.registry.goDown()
+            #expect(await !site.nodes[2].ask(layer).isComplete)
+            try await waitUntil { asker.counters.peers[honest]?.bytesIn ?? 0 >= 5_000_000 }
+            #expect(await site.nodes[2].ask(layer).body == image.layers[0])
+        }
+    }
+
     @Test func staleRevocationListBlocksPrivateTransfers() async throws {
         try await site(2, secret: Self.secret, roles: .private, oldestList: .seconds(3600)) { site in
             let (first, second) = (site.nodes[0], site.nodes[1])
@@ -246,6 +270,20 @@ import Upstream
                 #expect((site.registry.sent == sent) == comesFromPeer)
             }
         }
+    }
+}
+
+/// Has no bodies while it is closed.
+private struct GatedContent: LocalContent {
+    let content: any LocalContent
+    let isOpen: @Sendable () -> Bool
+
+    func find(_ ask: ContentRequest, for peer: PeerIdentity) async -> FindResult {
+        isOpen() ? await content.find(ask, for: peer) : .notCached
+    }
+
+    func statement(for name: ReferenceName, for peer: PeerIdentity) async -> Reference? {
+        await content.statement(for: name, for: peer)
     }
 }
 

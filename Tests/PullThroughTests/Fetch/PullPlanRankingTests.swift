@@ -45,6 +45,17 @@ import Upstream
         }
     }
 
+    @Test func restartAfterBadDataAsksPeersOnceTheSourceHasFailed() {
+        play(
+            Self.with(Self.nodes(Self.layer)) { $0.asksNodesLast = true },
+            [
+                Line(.start(), .ask(.init(0))), Line(.failed(Self.refused(404)), .askNodes()),
+                Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
+                Line(.done, .fetchFromNodes),
+                Line(.stopped(contiguousEnd: 1000, gained: true), .finish(size: 1000)),
+            ])
+    }
+
     @Test func returnsToPeersWhenEverySourceHasFailed() {
         play(
             Self.with(Self.nodes(Self.layer)) { $0.fallsBack = [true, false] },

@@ -59,6 +59,7 @@ private struct PullWalk {
                     knowsIfRange: .random(using: &random)))
         }
         body.asksNodes = .random(using: &random)
+        body.asksNodesLast = .random(in: 0..<4, using: &random) == 0
         body.fillLimit = .random(in: 0...2 * Self.size, using: &random)
         body.firstByte = max(0, .random(in: -Self.size..<Self.size, using: &random))
         plan = PullPlan(body)

@@ -88,8 +88,8 @@ package final class Download: Sendable {
     let transferID = withUnsafeBytes(of: (UInt64.random(in: 0 ... .max), UInt64.random(in: 0 ... .max))) {
         Array($0)
     }
-    /// False after peers sent bad data.
-    let asksNodes: Bool
+    /// False after peers sent bad data. They are then asked only if the sources fail.
+    let prefersNodes: Bool
     /// Earlier downloads that may still be saving their partial data.
     private let predecessors: Mutex<[Download]>
 
@@ -98,7 +98,7 @@ package final class Download: Sendable {
     ///   - count: the number of bytes that it needs; nil for the rest of the body.
     init(
         _ request: FetchRequest, coordinator: FetchCoordinator, firstByte: Int64 = 0, count: Int64? = nil,
-        asksNodes: Bool = true, predecessors: [Download] = []
+        prefersNodes: Bool = true, predecessors: [Download] = []
     ) {
         originalRequest = request
         var request = request
@@ -117,14 +117,15 @@ package final class Download: Sendable {
         self.request = request
         flow = Flow(size: request.size)
         self.coordinator = coordinator
-        self.asksNodes = asksNodes
+        self.prefersNodes = prefersNodes
         self.predecessors = Mutex(predecessors)
         var body = PullPlan.Body()
         body.fallsBack = request.sources.map(\.onAnyFailure)
         body.isDigestNamed = request.expected != nil
         (body.size, body.limit, body.fillLimit) = (request.size, request.limit, request.fillLimit)
         (body.firstByte, body.firstCount) = (firstByte, count)
-        body.asksNodes = asksNodes && coordinator.peers != nil && request.peers != nil
+        body.asksNodes = coordinator.peers != nil && request.peers != nil
+        body.asksNodesLast = !prefersNodes
         body.isForNobody = request.isRefresh
         body.isOfPull = request.expected == nil || request.size != nil
         state = Mutex(State(plan: PullPlan(body, policy: coordinator.policy)))
@@ -263,9 +264,9 @@ package final class Download: Sendable {
         return state.withLock { $0.plan.restarts(after: failure) }
     }
 
-    /// Whether the next download may use peers. False after peers sent bad data.
-    var successorAsksNodes: Bool {
-        !isWorthRestarting || asksNodes && !state.withLock { $0.plan.hasNodesBytes }
+    /// Whether the next download asks peers first. False after peers sent bad data.
+    var successorPrefersNodes: Bool {
+        !isWorthRestarting || prefersNodes && !state.withLock { $0.plan.hasNodesBytes }
     }
 
     /// Returns whether the download is closed and may still be saving bytes of `digest` for a successor.

@@ -139,7 +139,7 @@ public final class FetchCoordinator: Sendable {
             // before the restart must avoid them too.
             let download = Download(
                 request, coordinator: self, firstByte: firstByte, count: count,
-                asksNodes: before?.successorAsksNodes ?? true, predecessors: ending)
+                prefersNodes: before?.successorPrefersNodes ?? true, predecessors: ending)
             guard let subscription = download.subscribe(for: request.name) else {
                 preconditionFailure("a new flight has room")
             }
@@ -161,7 +161,7 @@ public final class FetchCoordinator: Sendable {
                 // After bad data, fetch the body again from the start, so that the next request finds it.
                 guard restarts > 0, download.isWorthRestarting else { return nil }
                 let again = Download(
-                    download.originalRequest, coordinator: self, asksNodes: download.successorAsksNodes)
+                    download.originalRequest, coordinator: self, prefersNodes: download.successorPrefersNodes)
                 downloads[download.request.key] = again
                 return again
             }

@@ -33,7 +33,7 @@ final class NeighborPartials: Sendable {
     /// - Returns: whether they have bytes that `ingest` lacks.
     func find(for download: Download, having ingest: Ingest?) async -> Bool {
         let (request, coordinator) = (download.request, download.coordinator)
-        guard let expected = request.expected, let wanted = request.peers, download.asksNodes,
+        guard let expected = request.expected, let wanted = request.peers, download.prefersNodes,
             request.size ?? .max > PeerExchange.pieceLength,
             state.withLock({ $0.waiting == nil }), download.state.withLock({ $0.relay == nil }),
             coordinator.wrongPartials.withLock({ $0.value(for: expected, now: .now) == nil })

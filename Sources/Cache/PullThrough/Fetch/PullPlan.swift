@@ -41,6 +41,8 @@ package struct PullPlan: Sendable {
         package var firstCount: Int64?
         /// Whether peers may be used.
         package var asksNodes = false
+        /// Whether peers are asked only once the sources have failed.
+        package var asksNodesLast = false
         /// Whether the client is in the middle of a pull, as shown by the manifest that this node served.
         package var isOfPull = false
         /// Whether the body is fetched to the end even without readers.
@@ -90,6 +92,8 @@ package struct PullPlan: Sendable {
     private(set) var mayPassNodes = true
     /// Whether peers that have the body were passed over for a source.
     private(set) var hasPassedNodes = false
+    /// Whether peers wait until the sources are given up or unreachable.
+    private var postponesNodes = false
     /// Whether gossip has named a further holder since the peers were asked.
     private var hasLateHolder = false
     /// Whether the holders in this zone were outpaced.
@@ -113,6 +117,7 @@ package struct PullPlan: Sendable {
         sources = SourcePlan(
             fallsBack: body.fallsBack, isDigestNamed: body.isDigestNamed, isOfPull: body.isOfPull,
             policy: policy)
+        if body.asksNodesLast { (postponesNodes, nodeTriesLeft) = (true, 0) }
     }
 
     // MARK: steps
@@ -276,7 +281,7 @@ package struct PullPlan: Sendable {
             // contiguous prefix.
             if body.isDigestNamed, sources.current == nil, isRemote { ask.to = ask.from + 1 }
             return .ask(ask)
-        case .wait where hasUntriedNodes, .giveUp where hasUntriedNodes:
+        case .wait where hasUntriedNodes && !postponesNodes, .giveUp where hasUntriedNodes:
             returnToNodes()
             return .askNodes()
         case .wait(let pause): return waitForSlot(now) ?? .wait(pause)
@@ -286,13 +291,13 @@ package struct PullPlan: Sendable {
         }
     }
 
-    private var hasUntriedNodes: Bool { mayReturnToNodes || hasLateHolder && mayAskNodes }
+    private var hasUntriedNodes: Bool { mayReturnToNodes || (hasLateHolder || postponesNodes) && mayAskNodes }
 
     /// Records a holder that was not known when the peers were asked, as in the first moments after a start.
     package mutating func noteLateHolder() { hasLateHolder = true }
 
     private mutating func returnToNodes() {
-        hasLateHolder = false
+        (hasLateHolder, postponesNodes) = (false, false)
         (mayPassNodes, hasPassedNodes, localZoneIsSlow) = (false, false, false)
         nodeTriesLeft = Self.nodeTries
     }
@@ -417,7 +422,7 @@ package struct PullPlan: Sendable {
 
     // MARK: the end
 
-    /// Returns whether the body is fetched again from the start after `failure`. The restart excludes peers
+    /// Returns whether the body is fetched again from the start after `failure`. The restart asks peers last
     /// if they contributed bytes.
     package func restarts(after failure: FetchFailure) -> Bool {
         switch failure {
