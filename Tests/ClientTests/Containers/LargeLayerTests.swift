@@ -2,7 +2,8 @@ import Foundation
 import Testing
 
 extension ContainerTests {
-    @Suite("a large layer", .timeLimit(.minutes(15)))
+    // The 10 GiB of a soak run take seven minutes of CPU time, beside three other suites.
+    @Suite("a large layer", .timeLimit(.minutes(60)))
     struct LargeLayers {
         private struct Manifest: Decodable {
             struct Layer: Decodable { var digest: String }
@@ -42,7 +43,7 @@ extension ContainerTests {
                 let pid = site.node.processID
                 for round in ["cold", "held"] {
                     let script = "curl --silent --fail '\(site.node.url + path)' | sha256sum"
-                    let end = try await site.lab.network.run("/bin/sh", ["-c", script], seconds: 600)
+                    let end = try await site.lab.network.run("/bin/sh", ["-c", script], seconds: 1500)
                     #expect(end.code == 0 && end.text.hasPrefix(digest), "\(round): \(end.text)")
                     let resident = try Self.mostResident(pid)
                     #expect(resident < 100 << 20, "\(round): \(resident >> 20) MiB resident")
