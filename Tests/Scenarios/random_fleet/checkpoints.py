@@ -120,6 +120,10 @@ class Checkpoint:
             # A failed program also shows in the state of a site that waits for a newer revision.
             if state == "failed" and active is not newest and entry.get("run", {}).get("state") == "failed":
                 state = "waiting"
+            # A node reports that a revision does not fit even before its window opens.
+            is_closed = newest.has_window and not self.model.is_window_open
+            if state == "failed" and active is not newest and is_closed and ("full_disk", source) in self.actions.faults:
+                state = "waiting"
             error = self.model.progress_error(site, newest, state, active)
             expect(not error, f"{source} with {entry} for {newest}, but {error}")
             progress[newest.rollout] = state, active
