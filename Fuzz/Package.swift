@@ -59,11 +59,13 @@ let package = Package(
         .target(
             name: "PeerExchange",
             dependencies: [
-                "Support", "Deflate", "ChunkStore", "Gossip", "FetchPlanning", "CCipher", "CSodium",
+                "Support", "Deflate", "ChunkStore", "Gossip", "FetchPlanning", "Bandwidth", "CCipher",
+                "CSodium",
                 .product(name: "NIOCore", package: "swift-nio"),
             ],
             sources: [
                 "PeerExchange.swift", "Content", "Calls", "Handshake", "Statements",
+                "Session/DelayProbe.swift",
                 "Session/FrameCodec.swift",
                 "Session/HandshakeDriver.swift",
             ],
@@ -107,7 +109,8 @@ let package = Package(
         // The reports of sites, and the signed lists of rollouts.
         .target(
             name: "OCI", dependencies: ["Support"], sources: ["Names", "Manifests"], swiftSettings: settings),
-        .target(name: "Bandwidth", sources: ["WeekHours.swift"], swiftSettings: settings),
+        .target(
+            name: "Bandwidth", sources: ["OneWayDelay.swift", "WeekHours.swift"], swiftSettings: settings),
         .target(
             name: "Problems", dependencies: ["Support", .product(name: "Logging", package: "swift-log")],
             swiftSettings: settings),
