@@ -92,7 +92,7 @@ package struct PullPlan: Sendable {
     private(set) var mayPassNodes = true
     /// Whether peers that have the body were passed over for a source.
     private(set) var hasPassedNodes = false
-    /// Whether peers wait until the sources are given up or unreachable.
+    /// Whether peers are not to be asked yet, because the sources may still deliver the body.
     private var postponesNodes = false
     /// Whether gossip has named a further holder since the peers were asked.
     private var hasLateHolder = false
