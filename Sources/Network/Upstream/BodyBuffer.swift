@@ -31,6 +31,8 @@ final class BodyBuffer: UpstreamBody {
         var end: Result<Void, UpstreamFailure>?
         var consumer: CheckedContinuation<Void, Never>?
         var producer: CheckedContinuation<Void, Never>?
+        /// The tasks that `update` resumes.
+        var woken: [CheckedContinuation<Void, Never>] = []
         var pump: Task<Void, Never>?
         var waited: Duration = .zero
         var progress = 0
@@ -74,12 +76,20 @@ final class BodyBuffer: UpstreamBody {
         if over { pump.cancel() }
     }
 
+    /// Applies `change`, and resumes the tasks that it woke after unlocking. Resuming a task waits for its
+    /// cancellation handler, which takes the lock.
+    private func update<Value: Sendable>(_ change: (inout State) -> Value) -> Value {
+        let (value, woken) = state.withLock { (change(&$0), exchange(&$0.woken, with: [])) }
+        for continuation in woken { continuation.resume() }
+        return value
+    }
+
     // MARK: the connection's side
 
     /// Appends bytes and waits while the buffer is full. Returns false if the caller should stop reading.
     func offer(_ bytes: ByteBuffer) async -> Bool {
         var bytes = bytes
-        let waiting: Bool? = state.withLock { state in
+        let waiting: Bool? = update { state in
             guard state.end == nil else { return nil }
             state.received += Int64(bytes.readableBytes)
             state.progress += bytes.readableBytes
@@ -95,7 +105,7 @@ final class BodyBuffer: UpstreamBody {
             } else {
                 state.parts.append(bytes)
             }
-            wake(&state)
+            wakeConsumer(&state)
             return state.waiting >= limits.window
         }
         guard let waiting else { return false }
@@ -113,10 +123,7 @@ final class BodyBuffer: UpstreamBody {
                 if !full { continuation.resume() }
             }
         } onCancel: {
-            state.withLock { state in
-                state.producer?.resume()
-                state.producer = nil
-            }
+            update { wakeProducer(&$0) }
         }
         return state.withLock { $0.end == nil }
     }
@@ -135,7 +142,7 @@ final class BodyBuffer: UpstreamBody {
 
     /// Records that the body has ended or the connection has failed.
     func finish(_ result: Result<Void, UpstreamFailure>) {
-        state.withLock { finish(&$0, result) }
+        update { finish(&$0, result) }
     }
 
     private func finish(_ state: inout State, _ result: Result<Void, UpstreamFailure>) {
@@ -145,24 +152,26 @@ final class BodyBuffer: UpstreamBody {
         } else {
             state.end = result
         }
-        wake(&state)
         state.timer?.cancel()
         state.timer = nil
-        state.producer?.resume()
-        state.producer = nil
+        wakeConsumer(&state)
+        wakeProducer(&state)
     }
 
-    private func wake(_ state: inout State) {
+    private func wakeConsumer(_ state: inout State) {
         state.deadline = nil
-        state.consumer?.resume()
-        state.consumer = nil
+        if let consumer = state.consumer.take() { state.woken.append(consumer) }
+    }
+
+    private func wakeProducer(_ state: inout State) {
+        if let producer = state.producer.take() { state.woken.append(producer) }
     }
 
     // MARK: the consumer's side
 
     func next() async throws(UpstreamFailure) -> ByteBuffer? {
         while true {
-            if let step = state.withLock({ dequeue(&$0) }) {
+            if let step = update({ dequeue(&$0) }) {
                 return try step.get()
             }
             if Task.isCancelled {
@@ -177,10 +186,7 @@ final class BodyBuffer: UpstreamBody {
         if let bytes = state.parts.popFirst() {
             state.waiting -= bytes.readableBytes
             if state.progress >= limits.minimumProgress { (state.waited, state.progress) = (.zero, 0) }
-            if state.waiting < limits.window {
-                state.producer?.resume()
-                state.producer = nil
-            }
+            if state.waiting < limits.window { wakeProducer(&state) }
             return .success(bytes)
         }
         switch state.end {
@@ -206,7 +212,7 @@ final class BodyBuffer: UpstreamBody {
                 if !waits { continuation.resume() }
             }
         } onCancel: {
-            state.withLock { wake(&$0) }
+            update { wakeConsumer(&$0) }
         }
         let now = ContinuousClock.now
         let spent = now - start - (held(at: now) - heldBefore)
@@ -223,7 +229,7 @@ final class BodyBuffer: UpstreamBody {
 
     /// Fails the body if the consumer has waited too long; otherwise reschedules the timer.
     private func endStalled() {
-        let pump = state.withLock { state -> Task<Void, Never>? in
+        let pump = update { state -> Task<Void, Never>? in
             state.timer = nil
             guard state.end == nil, let deadline = state.deadline else { return nil }
             let left = state.heldSince == nil ? deadline - .now : limits.stall
@@ -238,7 +244,7 @@ final class BodyBuffer: UpstreamBody {
     }
 
     func cancel() {
-        let pump = state.withLock { state in
+        let pump = update { state in
             finish(&state, .failure(.cancelled))
             return state.pump
         }

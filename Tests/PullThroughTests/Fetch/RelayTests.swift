@@ -1,5 +1,6 @@
 import NIOCore
 import PullThrough
+import ServerTesting
 import Testing
 
 @Suite("Relayed bodies") struct RelayTests {
@@ -20,5 +21,19 @@ import Testing
         }
         #expect(offset == Int64(count * part.readableBytes))
         try await producer.value
+    }
+
+    @Test(arguments: [false, true]) func cancelsReaderWhileItIsResumed(byEndOfBody: Bool) {
+        let relay = Relay(base: 0, readers: [1: 0])
+        let canCancel = canCancelDuringResumption {
+            _ = try? await relay.next(1, from: 0, holdback: Holdback(total: nil))
+        } wake: {
+            if byEndOfBody {
+                relay.finish(.success(()))
+            } else {
+                try? await relay.push(ByteBuffer(repeating: 7, count: 1))
+            }
+        }
+        #expect(canCancel)
     }
 }

@@ -24,6 +24,8 @@ package final class Relay: Sendable {
         var end: Result<Void, FetchFailure>?
         var waiting: [UInt64: CheckedContinuation<Void, Never>] = [:]
         var producer: CheckedContinuation<Void, Never>?
+        /// The tasks that `update` resumes.
+        var woken: [CheckedContinuation<Void, Never>] = []
     }
 
     /// The maximum number of bytes in memory. It may be exceeded by one part.
@@ -48,9 +50,9 @@ package final class Relay: Sendable {
     }
 
     func leave(_ reader: UInt64) {
-        state.withLock { state in
+        update { state in
             state.readers[reader] = nil
-            state.waiting.removeValue(forKey: reader)?.resume()
+            if let waiting = state.waiting.removeValue(forKey: reader) { state.woken.append(waiting) }
             trim(&state)
         }
     }
@@ -67,7 +69,7 @@ package final class Relay: Sendable {
     }
 
     private func push(part: ByteBuffer) async throws {
-        state.withLock { state in
+        update { state in
             state.parts.append(part)
             state.contiguousEnd += Int64(part.readableBytes)
             wakeReaders(&state)
@@ -90,7 +92,7 @@ package final class Relay: Sendable {
 
     /// Ends the body. On success the readers get all remaining bytes, and on failure they get the error.
     package func finish(_ result: Result<Void, FetchFailure>) {
-        state.withLock { state in
+        update { state in
             guard state.end == nil else { return }
             state.end = result
             wakeReaders(&state)
@@ -101,7 +103,7 @@ package final class Relay: Sendable {
     /// the end of the body.
     package func next(_ reader: UInt64, from offset: Int64, holdback: Holdback) async throws -> ByteBuffer? {
         while true {
-            let (step, seen) = state.withLock { state in
+            let (step, seen) = update { state in
                 (poll(&state, for: reader, from: offset, holdback), state.contiguousEnd)
             }
             if let step { return try step.get() }
@@ -169,15 +171,22 @@ package final class Relay: Sendable {
         }
         if let producer = state.producer, !isFull(state) || state.readers.isEmpty {
             state.producer = nil
-            producer.resume()
+            state.woken.append(producer)
         }
     }
 
     private func isFull(_ state: State) -> Bool { state.contiguousEnd - state.start >= Self.window }
 
     private func wakeReaders(_ state: inout State) {
-        let waiting = state.waiting.values
+        state.woken += state.waiting.values
         state.waiting = [:]
-        for reader in waiting { reader.resume() }
+    }
+
+    /// Applies `change`, and resumes the tasks that it woke after unlocking. Resuming a task waits for its
+    /// cancellation handler, which takes the lock.
+    private func update<Value: Sendable>(_ change: (inout State) -> Value) -> Value {
+        let (value, woken) = state.withLock { (change(&$0), exchange(&$0.woken, with: [])) }
+        for continuation in woken { continuation.resume() }
+        return value
     }
 }
