@@ -5,7 +5,8 @@
 
 A test's ID is `Scenarios.MODULE.CLASS/METHOD`. A module that cannot be imported is listed as one test,
 `Scenarios.MODULE`, which fails or is skipped when it runs. Outcomes are written to the file EVENTS in the subset of Swift
-Testing's event stream that suite_results.py reads.
+Testing's event stream that suite_results.py reads. If a test fails and has the method `describe_failure`, its result is
+printed before the test's cleanups run.
 """
 
 import importlib
@@ -15,7 +16,7 @@ import sys
 import unittest
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TextIO
+from typing import Any, TextIO
 
 PREFIX = "Scenarios."
 
@@ -33,6 +34,11 @@ def discover(directory: Path) -> Iterator[str]:
             if is_case and (value.__module__, value.__name__) == (name, key):
                 for method in unittest.defaultTestLoader.getTestCaseNames(value):
                     yield f"{PREFIX}{name}.{key}/{method}"
+
+
+def print_description(test: unittest.TestCase) -> None:
+    if describe := getattr(test, "describe_failure", None):
+        print(describe())
 
 
 class Reporter(unittest.TestResult):
@@ -64,6 +70,19 @@ class Reporter(unittest.TestResult):
     def startTest(self, test: unittest.TestCase) -> None:
         self.current = [self.ids[test.id()]]
         print(f"started {test.id()}")
+
+    def addFailure(self, test: unittest.TestCase, err: Any) -> None:
+        super().addFailure(test, err)
+        print_description(test)
+
+    def addError(self, test: unittest.TestCase, err: Any) -> None:
+        super().addError(test, err)
+        print_description(test)
+
+    def addSubTest(self, test: unittest.TestCase, subtest: unittest.TestCase, err: Any) -> None:
+        super().addSubTest(test, subtest, err)
+        if err is not None and len(self.errors + self.failures) == 1:
+            print_description(test)
 
     def addSkip(self, test: unittest.TestCase, reason: str) -> None:
         self.skip(reason)

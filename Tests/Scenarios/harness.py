@@ -112,6 +112,16 @@ class Node:
     def log(self):
         return (self.folder / "log").read_text()
 
+    def describe(self):
+        """Whether the node runs, and the last warnings, errors and ended problems in its log."""
+        status = self.process.poll()
+        try:
+            log = (self.folder / "log").read_text(errors="replace")
+        except OSError as error:
+            log = f"error: {error}"
+        lines = [line[:400] for line in log.splitlines() if re.search(r"\b(warning|error|critical|problem=)", line)]
+        return "\n  ".join([f"node {self.url}: {'running' if status is None else f'ended with status {status}'}", *lines[-8:]])
+
     @property
     def url(self):
         return f"http://127.0.0.1:{self.port}"
@@ -147,12 +157,19 @@ class Node:
 
 
 class Scenario(unittest.TestCase):
+    created_nodes = ()
+
+    def describe_failure(self):
+        """The test runner prints this, because the nodes' directories are deleted after the test."""
+        return "\n".join(node.describe() for node in self.created_nodes if node.process)
+
     def node(self, configuration=None):
         """Starts the node if a configuration is given."""
         folder = tempfile.TemporaryDirectory(prefix="edgenode-")
         self.addCleanup(folder.cleanup)
         node = Node(folder.name)
         self.addCleanup(node.stop)
+        self.created_nodes += (node,)
         if configuration is not None:
             node.configure(configuration)
             node.start()

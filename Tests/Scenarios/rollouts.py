@@ -28,6 +28,15 @@ def site_of(office, name):
     return next((site for site in fleet(office)["sites"] if site["name"] == name), {})
 
 
+def wait_until_ok(office, name, seconds=120):
+    """Waits until the head office shows the site as "ok". A failure has the site's last report."""
+    try:
+        wait_until(lambda: site_of(office, name)["state"] == "ok", f"{name} is ok", seconds)
+    except AssertionError as error:
+        error.add_note(json.dumps(site_of(office, name)))
+        raise
+
+
 def progress(office, name, rollout="till"):
     return site_of(office, name).get("rollouts", {}).get(rollout, {})
 

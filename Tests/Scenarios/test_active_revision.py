@@ -5,7 +5,7 @@ import time
 
 from harness import wait_until
 from layer_updates import APP
-from rollouts import RolloutScenario, hours, progress, site_of
+from rollouts import RolloutScenario, hours, progress, site_of, wait_until_ok
 from test_guests import GUEST, GuestScenario
 from test_hosted_health import flip_bit, layer_file
 from test_observed_clients import ClientsScenario
@@ -37,7 +37,7 @@ class Upkeep(RolloutScenario):
 
         shop.configure(shop.text + self.trust())
         shop.command("reload")
-        wait_until(lambda: site_of(self.hq, "shop-a")["state"] == "ok", "the problem ends")
+        wait_until_ok(self.hq, "shop-a")
 
     def test_a_corrupt_layer_is_repaired_during_a_download_and_outside_the_window(self):
         active, slow = (Image(name, random.Random(name).randbytes(size)) for name, size in (("active", 300_000), ("slow", 50_000_000)))
@@ -75,7 +75,7 @@ class Platforms(ClientsScenario):
             self.hq.command("rollout", "wait", "till", "--timeout", "60s")
             self.lacks(reason)
         self.release("4")
-        wait_until(lambda: site_of(self.hq, "shop-a")["state"] == "ok", "the problem ends")
+        wait_until_ok(self.hq, "shop-a")
 
     def test_a_platform_that_the_configuration_leaves_out_is_a_problem(self):
         self.site("config", "shop-a", "--set", 'fleet.platforms=["linux/amd64"]')

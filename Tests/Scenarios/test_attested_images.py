@@ -14,7 +14,7 @@ from attested_images import ARCHITECTURE, AttestedImage
 from docker_model import SIGNATURE, Docker29, Host
 from harness import ROOT, Node, wait_until
 from layer_updates import APP
-from rollouts import RolloutScenario, progress, site_of
+from rollouts import RolloutScenario, progress, wait_until_ok
 from sites import SiteScenario
 from test_site_join import data
 from upstreams import INDEX, Image, Registry, descriptor, error
@@ -78,7 +78,7 @@ class Site(SiteScenario):
 
         version = re.findall(rb"^script_version=(\d+)$", shop.ask("GET", "/client-config/docker").body, re.MULTILINE)[0]
         self.expect(shop.ask("GET", f"{refresh}&script={version.decode()}"), 200)
-        wait_until(lambda: site_of(self.hq, "oslo")["state"] == "ok", "the problem ends")
+        wait_until_ok(self.hq, "oslo")
 
     def test_the_stored_version_of_a_script_is_read(self) -> None:
         self.head_office()

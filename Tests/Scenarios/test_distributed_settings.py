@@ -15,7 +15,7 @@ from layer_updates import Tunnel
 from networks import isolate
 from ports import free_port
 from requirements import PREVIOUS, needs_previous, needs_root
-from rollouts import first_traffic, hours, progress, site_of
+from rollouts import first_traffic, hours, progress, site_of, wait_until_ok
 from sites import SiteScenario
 from upstreams import Image
 
@@ -163,7 +163,7 @@ class GoingBack(RoutedScenario):
         self.configure(unset=["upstream.proxy"])
         self.reaches("applied")
         self.assertIn("current limit 90 Mbit/s", self.status())
-        wait_until(lambda: site_of(self.hq, "shop")["state"] == "ok", "the problem is gone")
+        wait_until_ok(self.hq, "shop")
 
     def test_a_kill_during_the_trial_ends_it(self):
         # This proxy accepts connections and never answers.

@@ -12,7 +12,7 @@ from full_stores import MIB, RESERVE, data_directory, leave_room, mount_disk
 from harness import ROOT, Node, wait_until
 from layer_updates import APP, build, layers
 from requirements import IS_SOAK, needs_root
-from rollouts import RolloutScenario, progress, site_of
+from rollouts import RolloutScenario, progress, site_of, wait_until_ok
 from sites import SiteScenario
 from upstreams import Image
 
@@ -164,7 +164,7 @@ class SmallSite(RolloutScenario):
 
         self.limit(shop, 30 * MIB)
         self.assertNotIn("whole_layers", self.install(3))
-        wait_until(lambda: site_of(self.hq, "shop-a")["state"] == "ok", "the problem has ended")
+        wait_until_ok(self.hq, "shop-a")
         self.assertNotIn("edgenode_rollout_sites_without_deltas{", metrics(self.hq))
 
     def test_the_previous_revision_makes_room_for_temporary_files(self) -> None:

@@ -3,7 +3,7 @@
 import ssl
 
 from harness import wait_until
-from rollouts import FAST, site_of
+from rollouts import FAST, site_of, wait_until_ok
 from sites import SiteScenario
 from upstreams import Image, Server
 
@@ -60,4 +60,4 @@ class Ingress(SiteScenario):
         ingress.close()
         office.start()
         wait_until(lambda: "reports_not_routed" not in status(), "the problem ends", 60)
-        wait_until(lambda: site_of(office, "shop")["state"] == "ok", "the head office shows no problem", 60)
+        wait_until_ok(office, "shop", 60)

@@ -9,7 +9,7 @@ from functools import partial
 from harness import ROOT, Node, wait_until
 from ports import free_port
 from requirements import needs_root, needs_tools
-from rollouts import site_of
+from rollouts import site_of, wait_until_ok
 from sites import SiteScenario, ask_tls
 from test_site_join import data
 from test_site_relay import RELAY, VALIDATOR, ShopScenario
@@ -162,4 +162,4 @@ class Tills(ShopScenario):
         wait_until(lambda: self.till.run(pull) and "oslo-1 at 192.168.1.11 still serves clients" in self.site_problems(), "the head office shows it")
         self.assertEqual((self.refresh(), self.relay_nodes()), ("ok", [new.place.address]))
         old.stop()
-        wait_until(lambda: site_of(self.hq, "oslo")["state"] == "ok", "the problem ends")
+        wait_until_ok(self.hq, "oslo")

@@ -5,7 +5,7 @@ import shutil
 
 from harness import ROOT, basic, wait_until
 from ports import free_port
-from rollouts import site_of
+from rollouts import wait_until_ok
 from sites import SiteScenario
 from test_site_authority import served_authority
 from test_site_join import REGISTRY_NAME, data, enrollment, findings, is_valid
@@ -109,6 +109,6 @@ class Rename(SiteScenario):
             node.start()
             self.assertEqual((served_authority(node), is_valid(node, NEW, new)), (new, True))
 
-        wait_until(lambda: site_of(hq, "oslo")["state"] == "ok", "the site has no problem", 60)
+        wait_until_ok(hq, "oslo", 60)
         self.assertFalse(is_valid(oslo, NEW, earlier[0]))
         wait_until(lambda: f"rejected the certificate for {NEW}" in hq.command("fleet").stdout, "the head office shows the client", 60)

@@ -9,7 +9,7 @@ from full_stores import data_directory
 from harness import PROGRAM, ROOT, Scenario, wait_until
 from ports import free_port
 from requirements import LATEST, needs_latest
-from rollouts import RolloutScenario, site_of
+from rollouts import RolloutScenario, site_of, wait_until_ok
 from test_distributed_settings import RoutedScenario, SettingsScenario
 from test_hosted_health import flip_bit, large_image
 from test_office_pages import text_of
@@ -71,7 +71,7 @@ class ThreeProblems(RoutedScenario):
         self.assertIn(MISSPELLED[1], self.shows(1)[0]["subject"])
         self.configure(unset=["keep.images"])
         self.shows(0)
-        wait_until(lambda: site_of(self.hq, "shop")["state"] == "ok", "the site is ok")
+        wait_until_ok(self.hq, "shop")
 
 
 class Alarms(SettingsScenario):
@@ -193,5 +193,5 @@ class Release050(RolloutScenario):
         flip_bit(shop, image)
         shop.command("verify", check=False)
         wait_until(lambda: health(self.hq, "shop-a").get("alarm_details"), "the alarm arrives")
-        wait_until(lambda: site_of(self.hq, "shop-a")["state"] == "ok", "the site is ok")
+        wait_until_ok(self.hq, "shop-a")
         self.assertRegex(self.hq.command("fleet").stdout, r"shop-a: alarm at [\dT:-]+Z: .*corrupt.*alarms --seen on that node")

@@ -200,6 +200,24 @@ class RunnerTests(RunnerCase):
         self.expect(result, 1, "wrong reply", "ZeroDivisionError", "absent_module", "3 passed, 5 failed, 0 skipped")
         self.assertRegex(result[1], r"(?s)FAILED: Scenarios.test_a.Subtest/test_a\n.*wrong reply\n +repeat: make test only='Scenarios.test_a.Subtest/test_a\\b'")
 
+    def test_a_failed_scenario_is_described_before_its_cleanups(self) -> None:
+        module = """
+            class A(TestCase):
+                def setUp(self):
+                    self.state = "running"
+                    self.addCleanup(setattr, self, "state", "stopped")
+                def describe_failure(self): return f"{self._testMethodName} is {self.state}"
+                def test_error(self): 1 / 0
+                def test_failure(self): self.fail()
+                def test_subtest(self):
+                    with self.subTest(): self.fail()
+                def test_success(self):
+                    with self.subTest(): pass
+            """
+        result = self.run_scenarios(test_a=module)
+        self.expect(result, 1, "test_error is running", "test_failure is running", "test_subtest is running")
+        self.assertNotIn("test_success is", result[1])
+
     def test_an_interrupted_scenario_cleans_up(self) -> None:
         marker = Path(self.enterContext(tempfile.TemporaryDirectory()), "cleaned")
         module = f"""
