@@ -32,6 +32,11 @@ class Namespace:
     def run(self, script):
         subprocess.run(["nsenter", "-t", self.pid, "-n", "sh", "-ec", script], env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}, check=True, timeout=60)
 
+    def add_bridge(self, address):
+        """Adds the bridge `lan`. Without a MAC address of its own, it would take that of a port, and a change of its ports
+        would cut the other machines off from the router until their ARP entries expire."""
+        self.run(f"ip link add lan address 02:{os.urandom(5).hex(':')} type bridge && ip address add {address} dev lan && ip link set lan up")
+
 
 class Network(Namespace):
     """The network PREFIX.0/24, whose router has the address PREFIX.254."""
@@ -39,7 +44,7 @@ class Network(Namespace):
     def __init__(self, case, prefix):
         super().__init__(case)
         self.prefix, self.numbers = prefix, itertools.count(10)
-        self.run(f"ip link add lan type bridge && ip address add {prefix}.254/24 dev lan && ip link set lan up")
+        self.add_bridge(f"{prefix}.254/24")
 
     def attach(self, host):
         """Connects a machine, or another network's router, and gives it the next address."""

@@ -170,7 +170,7 @@ class Locality(ClusterScenario):
         """Starts n1 and a node behind each link of one router. A link is a `Shape`, a rate for tc, None, or SWITCH."""
         self.router, nodes = Namespace(self), []
         self.router.run("echo 1 >/proc/sys/net/ipv4/ip_forward")
-        self.router.run("ip link add lan type bridge && ip address add 10.9.1.1/24 dev lan && ip link set lan up")
+        self.router.add_bridge("10.9.1.1/24")
         for number, link in enumerate([SWITCH, *links], 1):
             node = RoutedNode(self.node().folder)
             self.addCleanup(node.stop)
