@@ -31,9 +31,11 @@ def unique():
 
 
 def new_content():
-    return RunnableImage({"architecture": ARCHITECTURE, "os": "linux", "config": {}, "rootfs": {"diff_ids": []}}, []).with_layer(
-        layer_of({"content": unique().encode()})
-    )
+    layer = layer_of({"content": unique().encode()})
+    rootfs = {"type": "layers", "diff_ids": [digest_of(gzip.decompress(layer))]}
+    # podman 4.3 cannot build on an image whose history lacks a layer.
+    history = [{"created": "2026-01-01T00:00:00Z", "created_by": "COPY content /"}]
+    return RunnableImage({"architecture": ARCHITECTURE, "os": "linux", "config": {}, "rootfs": rootfs, "history": history}, [layer])
 
 
 def package_zip(module):
