@@ -15,6 +15,20 @@ SCENARIOS = str(ROOT / "Tests/Scenarios")
 OTHER_BUILDS = ("EDGENODE_LATEST", "EDGENODE_PREVIOUS", "EDGENODE_OLDER", "EDGENODE_LEGACY", "EDGENODE_ARM64", "EDGENODE_RELEASE")
 # A Debian package, and the prefix of a `make install`, to test instead of those that the scenarios make.
 INSTALLATIONS = ("TEST_IMAGE", "TEST_PACKAGE", "TEST_PREFIX", "TEST_RELEASE_PROGRAM")
+# The directories in which scenarios keep their screenshots and their large input.
+DIRECTORIES = ("SCREENSHOTS", "EDGENODE_LAYERS")
+# The seeds, sizes and selections of the long scenarios (Tests/README.md).
+SCENARIO_OPTIONS = (
+    "EDGENODE_FLEET_JOBS",
+    "EDGENODE_FLEET_SEEDS",
+    "EDGENODE_KEEP",
+    "EDGENODE_MEMORY_MB",
+    "EDGENODE_RELEASES",
+    "EDGENODE_REPEATS",
+    "EDGENODE_SEED",
+    "EDGENODE_TOTALS",
+    "TEST_CELLS",
+)
 
 
 def output_lines(command: list[str], environment: dict[str, str]) -> list[str]:
@@ -59,8 +73,9 @@ class Scenarios(Source):
         self.directory = os.path.abspath(directory)
         self.program = ["/usr/bin/python3", "-B", "-P", "-u", str(Path(__file__).with_name("scenario_worker.py"))]
         self.environment = {"PATH": "/usr/bin:/bin", "PYTHONPATH": self.directory, "EDGENODE": os.path.abspath(node)}
-        paths = [*OTHER_BUILDS, *INSTALLATIONS, "SCREENSHOTS"]
+        paths = [*OTHER_BUILDS, *INSTALLATIONS, *DIRECTORIES]
         self.environment |= {name: os.path.abspath(path) for name in paths if (path := os.environ.get(name))}
+        self.environment |= {name: value for name in SCENARIO_OPTIONS if (value := os.environ.get(name))}
         # Swift's toolchain, which links the release program, is often installed outside of /usr.
         if clang := shutil.which("clang"):
             self.environment["TEST_CLANG"] = os.path.abspath(clang)

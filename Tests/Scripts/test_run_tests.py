@@ -1,6 +1,7 @@
 """Tests scripts/run_tests.py against a fake test bundle and small scenarios."""
 
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -177,6 +178,18 @@ class RunnerTests(RunnerCase):
             """
         result = self.run_scenarios(test_a=first, test_b="from test_a import A\nclass B(A): pass")
         self.expect(result, 0, "Scenarios.test_a.A: 2 passed", "Scenarios.test_b.B: 2 passed", "5 passed, 0 failed")
+
+    def test_scenarios_get_every_variable_that_they_read(self) -> None:
+        sources = "".join(path.read_text() for path in (RUNNER.parents[1] / "Tests/Scenarios").rglob("*.py"))
+        # A scenario sets EDGENODE_ISOLATED itself, and `run_tests` sets the other two.
+        names = set(re.findall(r'environ\.get\("((?:EDGENODE|TEST)_\w+)"', sources)) - {"EDGENODE_ISOLATED", "EDGENODE_PREVIOUS", "EDGENODE_SOAK"}
+        self.assertIn("EDGENODE_FLEET_SEEDS", names)
+        module = f"""
+            class A(TestCase):
+                def test_a(self): self.assertEqual([name for name in {sorted(names)} if os.environ.get(name) != "/value"], [])
+            """
+        with mock.patch.dict(os.environ, dict.fromkeys(names, "/value")):
+            self.expect(self.run_scenarios(test_a=module), 0, "Scenarios.test_a.A: 1 passed")
 
     def test_every_kind_of_scenario_failure_counts(self) -> None:
         module = """
