@@ -97,10 +97,10 @@ class Checkpoint:
             self.assert_runs_follow_changes(runner)
         sites = self.fleet.sites() if self.is_online else {}
         for name, site in sites.items():
-            self.progress[name] = self.read_progress(name, f"fleet shows {name}", site["rollouts"])
+            self.progress[name] = self.read_progress(name, nodes_of(name), f"fleet shows {name}", site["rollouts"])
         for node, site in NODES.items():
             rollouts = (self.fleet.machines[node].status().get("site") or {}).get("rollouts", {})
-            self.node_progress[node] = self.read_progress(site, node, rollouts)
+            self.node_progress[node] = self.read_progress(site, [node], node, rollouts)
             if not self.is_online:
                 self.progress[site] = self.node_progress[node]
         for site in SITES:
@@ -111,8 +111,10 @@ class Checkpoint:
             self.last_run(runner)
         return sites
 
-    def read_progress(self, site, source, rollouts):
+    def read_progress(self, site, nodes, source, rollouts):
+        """`rollouts` is what `source` says about these nodes of the site."""
         progress = {}
+        is_full = any(("full_disk", node) in self.actions.faults for node in nodes)
         for newest in self.model.targeting(site):
             entry = rollouts.get(newest.rollout, {})
             active = self.model.revisions.get((newest.rollout, entry.get("active_revision")))
@@ -122,7 +124,7 @@ class Checkpoint:
                 state = "waiting"
             # A node reports that a revision does not fit even before its window opens.
             is_closed = newest.has_window and not self.model.is_window_open
-            if state == "failed" and active is not newest and is_closed and ("full_disk", source) in self.actions.faults:
+            if state == "failed" and active is not newest and is_closed and is_full:
                 state = "waiting"
             error = self.model.progress_error(site, newest, state, active)
             expect(not error, f"{source} with {entry} for {newest}, but {error}")
