@@ -179,6 +179,19 @@ class EnrolledSite(LinkScenario):
         doctor = ["site", "doctor", "shop", "--node", "till-1", "--offline"]
         wait_until(lambda: f" as process {till.process.pid}\n" in hq.command(*doctor, check=False).stdout, "the till has run its checks")
 
+    def test_a_member_offers_itself_to_tills_as_soon_as_its_profile_permits(self):
+        """A profile that release 0.5.0 has saved lacks the removals, so the member's first report has no address for tills."""
+        hq = self.head_office()
+        for site in "oslo", "bergen", "bodo":
+            node = self.member(f"{site}-1")
+            node.command("join", self.add_site(site))
+            file = data_directory(node) / "site/enrollment.json"
+            saved = json.loads(file.read_text())
+            del saved["profile"]["clientRevocations"], saved["profile"]["removedNodes"]
+            file.write_text(json.dumps(saved))
+            node.start()
+            wait_until(lambda site=site: hq.command("site", "token", site, "--client", check=False).stdout, f"{site} has a token", 60)
+
 
 class SeedList(LinkScenario):
     def test_a_till_follows_the_member_that_signs_the_rollouts(self):

@@ -371,6 +371,7 @@ final class NodeComponents: Sendable {
         if configuration.mode.cluster.list != last.configuration.mode.cluster.list {
             persistent.cluster?.setStaticMembers(of: configuration)
         }
+        let clientListener = persistent.clientAuthority.ownAddress
         serve(by: next)
         zone.withLock { $0 }?.configure(configuration)
         persistent.bandwidth.setSchedule(configuration.bandwidth.rates)
@@ -379,6 +380,11 @@ final class NodeComponents: Sendable {
         persistent.coordinator.meter.configure(isMetered: configuration.bandwidth.isMetered)
         previous.retire(last.clients)
         await health.configure(configuration)
+        // The report that follows a reload may leave before the node has its certificate for client nodes.
+        await persistent.clientAuthority.refresh()
+        if persistent.clientAuthority.ownAddress != clientListener {
+            persistent.linkChannel.send(.reportRequested)
+        }
     }
 
     /// Like `renew`, for a configuration that differs only in its inherited names. No file is reread.
