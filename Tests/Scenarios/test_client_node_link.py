@@ -184,13 +184,15 @@ class EnrolledSite(LinkScenario):
         hq = self.head_office()
         for site in "oslo", "bergen", "bodo":
             node = self.member(f"{site}-1")
+            # The default, with which the next regular report is an hour away.
+            node.environment["EDGENODE_FLEET_INTERVAL"] = "30s"
             node.command("join", self.add_site(site))
             file = data_directory(node) / "site/enrollment.json"
             saved = json.loads(file.read_text())
             del saved["profile"]["clientRevocations"], saved["profile"]["removedNodes"]
             file.write_text(json.dumps(saved))
             node.start()
-            wait_until(lambda site=site: hq.command("site", "token", site, "--client", check=False).stdout, f"{site} has a token", 60)
+            wait_until(lambda site=site: hq.command("site", "token", site, "--client", check=False).stdout, f"{site} has a token")
 
 
 class SeedList(LinkScenario):
