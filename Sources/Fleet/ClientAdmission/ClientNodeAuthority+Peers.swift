@@ -21,7 +21,7 @@ extension ClientNodeAuthority {
         guard let cluster, let standing = try? standing() else { return }
         let keys = Set(standing.members.map(\.key))
         let peers = cluster.gossip.members.filter { $0.state == .alive && keys.contains("\($0.node)") }.map {
-            MemberAddresses.Sighting(key: $0.node, boot: $0.incarnation.boot, endpoint: $0.endpoint)
+            MemberAddresses.Sighting(key: $0.node, incarnation: $0.incarnation, endpoint: $0.endpoint)
         }
         let due = state.withLock { $0.peers.due(among: peers, at: .now) }
         guard !due.isEmpty else { return }

@@ -3,10 +3,11 @@ import Support
 
 /// The client listeners of this node's peers. A peer is asked once after each start or change of its address.
 struct MemberAddresses: Sendable {
-    /// A run of a peer at one address.
+    /// A version of a peer's record, and the address at which the peer responds.
     struct Sighting: Sendable, Equatable {
         let key: NodeID
-        let boot: UInt32
+        /// A peer can respond at a new address before it notices the change. Its incarnation increases once it does.
+        let incarnation: Incarnation
         let endpoint: Endpoint
     }
 
