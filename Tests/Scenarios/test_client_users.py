@@ -61,6 +61,8 @@ class Users(ShopScenario):
         self.assertIn("the home of away0 does not respond", self.configure_till(self.first))
 
         self.till.run("umount -cl /home/away0")
+        # The first call may only join a run of the timer that has already tried this home.
+        self.refresh()
         self.refresh()
         self.assertIn("tools.example", self.settings("away0"))
         self.assertIn("cannot restore the go settings of away1", self.till.run("curl -fsS https://localhost:4898/client-config/uninstall | sh"))
