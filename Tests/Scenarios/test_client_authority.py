@@ -206,6 +206,8 @@ class Site(SiteAuthorityScenario):
         listeners = {key_of(node): f"127.0.0.1:{node.port}" for node in self.members}
         wait_until(lambda: other.refresh(one) and addresses(other.profile) == listeners, "the profile has both nodes")
         hq.start()
+        # The head office may have been killed before it saved the till's report.
+        wait_until(lambda: "till-1" in hq.command("site", "show", "shop").stdout, "the head office knows the till")
 
         two.stop()
         self.assertIn(till.key, hq.command("site", "remove", "shop", "--node", "till-1").stdout)
