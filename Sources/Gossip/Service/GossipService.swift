@@ -419,6 +419,8 @@ public final class GossipService: Sendable {
         running.core.receive(input, now: Self.now, wall: Date(), rng: &running.rng, into: &effects)
         // Publish first, so that event handlers see the resulting state.
         publish(running, changed: effects.contains { if case .event = $0 { true } else { false } })
+        // A peer that learns of a new address may ask this node for it at once.
+        if case .addresses = input { snapshot.withLock { $0.certifiedRecord = running.core.certifiedRecord } }
         for effect in effects { perform(effect, running) }
         schedule(running)
     }
