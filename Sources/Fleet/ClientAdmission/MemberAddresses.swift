@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// The client listeners of this node's peers. A peer is asked once after each start or change of its address.
+/// The client listeners of this node's peers. A peer is asked again when its record or address changes.
 struct MemberAddresses: Sendable {
     /// A version of a peer's record, and the address at which the peer responds.
     struct Sighting: Sendable, Equatable {
