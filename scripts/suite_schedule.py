@@ -16,6 +16,10 @@ ISOLATED = {
     "ProxyFrontTests.LargeBodyTests",
 }
 
+# Each of these suites runs a Kubernetes cluster. More clusters at a time overload two processors, and their pods time out.
+KUBERNETES_PREFIX = "Scenarios.test_helm_"
+MAX_KUBERNETES_SUITES = 2
+
 
 class Kind(Enum):
     """Each value is the estimated duration of one test, in seconds."""
@@ -59,28 +63,39 @@ def batch_suites(suites: Mapping[str, Sized], durations: Mapping[str, int], limi
 class Schedule:
     """Hands out the longest suites first. It mixes the kinds, so that suites that wait run beside suites that compute.
 
-    With `ranks`, a suite starts only after all suites of a lower rank.
+    With `ranks`, a suite starts only after all suites of a lower rank, except those that wait for a Kubernetes suite to end.
     """
 
     def __init__(self, suites: Mapping[str, Sized], durations: Mapping[str, int], ranks: Mapping[str, Rank]) -> None:
-        self.lock = threading.Lock()
+        self.changed = threading.Condition()
         self.seconds = {name: durations.get(name, len(tests) * Kind.of(name).value) for name, tests in suites.items()}
         self.ranks = {name: ranks.get(name, ()) for name in suites}
         self.waiting: dict[Kind, deque[str]] = {kind: deque() for kind in Kind}
-        self.running = dict.fromkeys(Kind, 0)
+        self.running: set[str] = set()
         for name in sorted(suites, key=lambda name: (self.ranks[name], -self.seconds[name])):
             self.waiting[Kind.of(name)].append(name)
 
     def start(self) -> str:
-        def rank(kind: Kind) -> tuple[Rank, int, int]:
-            queue = self.waiting[kind]
-            return self.ranks[queue[0]], self.running[kind], -sum(self.seconds[name] for name in queue)
+        """Returns the next suite, and waits if none may start yet."""
 
-        with self.lock:
-            kind = min((kind for kind in Kind if self.waiting[kind]), key=rank)
-            self.running[kind] += 1
-            return self.waiting[kind].popleft()
+        def order(name: str) -> tuple[Rank, int, int]:
+            kind = Kind.of(name)
+            running = sum(Kind.of(other) is kind for other in self.running)
+            return self.ranks[name], running, -sum(self.seconds[other] for other in self.waiting[kind])
+
+        with self.changed:
+            name = min(self.changed.wait_for(self.candidates), key=order)
+            self.waiting[Kind.of(name)].remove(name)
+            self.running.add(name)
+            return name
+
+    def candidates(self) -> list[str]:
+        """The first suite of each kind that may start now."""
+        has_room = sum(name.startswith(KUBERNETES_PREFIX) for name in self.running) < MAX_KUBERNETES_SUITES
+        firsts = (next((name for name in queue if has_room or not name.startswith(KUBERNETES_PREFIX)), None) for queue in self.waiting.values())
+        return [name for name in firsts if name]
 
     def end(self, name: str) -> None:
-        with self.lock:
-            self.running[Kind.of(name)] -= 1
+        with self.changed:
+            self.running.remove(name)
+            self.changed.notify_all()

@@ -164,11 +164,11 @@ class RunnerTests(RunnerCase):
         self.expect(result, 0, "6 passed")
         self.assertNotIn(" suites)", result[1])
 
-    def run_scenarios(self, skips: str = "", **modules: str) -> tuple[int, str]:
+    def run_scenarios(self, *options: str, skips: str = "", **modules: str) -> tuple[int, str]:
         with tempfile.TemporaryDirectory() as folder:
             for name, text in modules.items():
                 Path(folder, f"{name}.py").write_text("import os\nfrom unittest import *\n" + textwrap.dedent(text))
-            return self.run_tests("M.A/a()", "--scenarios", "/node", "--scenario-directory", folder, skips=skips)
+            return self.run_tests("M.A/a()", "--scenarios", "/node", "--scenario-directory", folder, *options, skips=skips)
 
     def test_an_imported_scenario_runs_once_in_a_fixed_environment(self) -> None:
         first = """
@@ -243,6 +243,19 @@ class RunnerTests(RunnerCase):
             """
         self.expect(self.run_scenarios(test_a=module), 143, "interrupted: ", " 0 failed")
         self.assertTrue(marker.exists())
+
+    def test_at_most_two_kubernetes_suites_run_at_a_time(self) -> None:
+        running = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        case = f"""
+            import time
+            class A(TestCase):
+                def test_a(self):
+                    os.mkdir("{running}/" + __name__)
+                    time.sleep(1)
+                    self.assertLessEqual(len(os.listdir("{running}")), 2)
+                    os.rmdir("{running}/" + __name__)
+        """
+        self.expect(self.run_scenarios("--jobs", "4", **{f"test_helm_{name}": case for name in "abcd"}), 0, "5 passed, 0 failed")
 
     def test_skipped_scenarios_are_named(self) -> None:
         case = "class A(TestCase):\n def test_a(self): pass\n def test_b(self): pass"
