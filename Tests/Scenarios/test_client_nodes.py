@@ -366,6 +366,9 @@ class Resources(Tills):
 
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda number: self.pull(till, "library/large", str(number), images[number]), range(len(images))))
+        # The two smaller layers fit one at a time. If they overlap, the node reports that until it next probes its store.
+        wait_until(lambda: not problems(till), "the till caches again")
+        self.pull(till, "library/large", "0", images[0])
         self.assertEqual(digest_of(self.expect(till.ask("GET", "/example.com/large/@v/v1.0.0.zip"), 200).body), digest_of(large))
         self.pull(till, *self.publish("nginx"))
         print(f"peak memory: {idle} MiB after the start, {till.peak_memory} MiB after the pulls")
