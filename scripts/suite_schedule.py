@@ -16,7 +16,7 @@ ISOLATED = {
     "ProxyFrontTests.LargeBodyTests",
 }
 
-# Each of these suites runs a Kubernetes cluster. More clusters at a time overload two processors, and their pods time out.
+# Each of these suites runs a Kubernetes cluster. More clusters at a time overload two processors.
 KUBERNETES_PREFIX = "Scenarios.test_helm_"
 MAX_KUBERNETES_SUITES = 2
 
