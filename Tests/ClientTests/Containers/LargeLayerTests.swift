@@ -43,20 +43,29 @@ extension ContainerTests {
                 let pid = site.node.processID
                 for round in ["cold", "held"] {
                     let script = "curl --silent --fail '\(site.node.url + path)' | sha256sum"
+                    let sampler = Task { try await Self.peakAnonymousMemory(of: pid) }
+                    defer { sampler.cancel() }
                     let end = try await site.lab.network.run("/bin/sh", ["-c", script], seconds: 1500)
                     #expect(end.code == 0 && end.text.hasPrefix(digest), "\(round): \(end.text)")
-                    let resident = try Self.mostResident(pid)
-                    #expect(resident < 100 << 20, "\(round): \(resident >> 20) MiB resident")
+                    sampler.cancel()
+                    let peak = try await sampler.value
+                    #expect(peak < 64 << 20, "\(round): \(peak >> 20) MiB of anonymous memory")
                 }
                 #expect(try await site.upstream.counts()[path]?.gets == 1)
             }
         }
 
-        /// The most memory that a process ever had resident, in bytes.
-        private static func mostResident(_ pid: pid_t) throws -> Int {
-            let status = try String(contentsOfFile: "/proc/\(pid)/status", encoding: .utf8)
-            let line = try #require(status.split(separator: "\n").first { $0.hasPrefix("VmHWM:") })
-            return try #require(Int(line.filter(\.isNumber))) << 10
+        /// Samples a process until the task is canceled, and returns the peak in bytes. `VmHWM` would also count the
+        /// pages of the program and its libraries, which are most of a debug build's resident memory.
+        private static func peakAnonymousMemory(of pid: pid_t) async throws -> Int {
+            var peak = 0
+            repeat {
+                let status = try String(contentsOfFile: "/proc/\(pid)/status", encoding: .utf8)
+                let line = try #require(status.split(separator: "\n").first { $0.hasPrefix("RssAnon:") })
+                peak = max(peak, try #require(Int(line.filter(\.isNumber))) << 10)
+                try? await Task.sleep(for: .milliseconds(20))
+            } while !Task.isCancelled
+            return peak
         }
     }
 }
