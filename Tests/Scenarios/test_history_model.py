@@ -230,6 +230,14 @@ class HistoryModel(unittest.TestCase):
             self.finds("protected", *before, protection, audit(9, name, None))
             self.accepts(*before, protection, fault("wipe", 6, 7, "n2"), audit(9, name, None))
 
+    def test_a_reverted_node_undoes_a_deletion_that_it_receives_after_a_pin(self):
+        before, back = (write(1, TAG, A), write(2, manifest(A), None)), audit(9, TAG, A)
+        later = fault("partition", 4, 7), pin(5, TAG)
+        self.accepts(*before, fault("revert", 3, 4, "n2"), *later, back)
+        self.finds("resurrected", *before, fault("wipe", 3, 4, "n2"), *later, back)
+        self.finds("resurrected", *before, fault("revert", 3, 4, "n2"), later[0], back)
+        self.finds("resurrected", *before, fault("revert", 3, 4, "n2"), back, write(10, PIN + TAG, PINNED))
+
     def test_a_pin_survives_the_disk_of_its_node(self):
         for kind in "wipe", "revert":
             before = write(1, TAG, A), pin(2, TAG), fault(kind, 4, 5, "n2")

@@ -59,7 +59,7 @@ class Protections:
         """Whether a node may have had a protection when it received a deletion. Signatures return with their image."""
         timeline = self.timeline
         return any(
-            protection.write.start < timeline.settled(deletion)
+            protection.write.start < timeline.last_received(deletion)
             and not any(timeline.has_seen(deletion, one) and not timeline.may_be_lost(one) for one in protection.unpins)
             for key in [deletion.key, *deletion.subjects]
             for protection in self.covering.get(key, [])

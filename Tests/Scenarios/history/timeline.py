@@ -49,6 +49,11 @@ class Timeline:
         """The time from which all nodes know what an operation wrote or found."""
         return operation.end if self.is_undisturbed(operation) else self.next_checkpoint(operation.end)
 
+    def last_received(self, write: Write) -> float:
+        """Like `settled`, but a node that is reverted before the next checkpoint receives the write a second time."""
+        until = self.next_checkpoint(write.end)
+        return until if self.overlaps({"revert"}, write.start, until) else self.settled(write)
+
     def is_in_bucket(self, write: Write) -> bool:
         """Whether an acknowledgement of this write means that the bucket has it."""
         may_be_queued = self.history.queues and write.is_command and not self.is_undisturbed(write)
