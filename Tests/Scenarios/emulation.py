@@ -12,6 +12,11 @@ ARM64 = Path(os.environ.get("EDGENODE_ARM64", ROOT / ".build-arm64/release/edgen
 SYSROOT = ROOT / ".cache/arm64/sysroot"
 # ARMv8.0. qemu cannot remove the crypto extensions, which this board lacks, so libcrypto is told to use only NEON.
 RASPBERRY_PI_4 = ("-cpu", "cortex-a72", "-E", "OPENSSL_armcap=1")
+# The arm64 program cannot load scripts/cluster/clock.c, so a mount gives it the boot ID of a simulated reboot.
+WITH_BOOT_ID = """
+[ -n "$BOOT_ID_FILE" ] || exec "$@"
+exec unshare --map-root-user --mount sh -c 'mount --bind "$BOOT_ID_FILE" /proc/sys/kernel/random/boot_id && exec "$@"' sh "$@"
+"""
 
 needs_arm64 = unittest.skipUnless(
     ARM64.exists() and SYSROOT.exists() and shutil.which("qemu-aarch64"), "needs the arm64 program and qemu-user; make arm64"
@@ -20,7 +25,7 @@ needs_arm64 = unittest.skipUnless(
 
 def emulate(case: unittest.TestCase, program: Path = ARM64) -> str:
     """Returns a script that runs the program, so that no binfmt_misc handler is needed."""
-    return wrapper(case, "qemu-aarch64", "-L", SYSROOT, *RASPBERRY_PI_4, program)
+    return wrapper(case, "sh", "-c", WITH_BOOT_ID, "sh", "qemu-aarch64", "-L", SYSROOT, *RASPBERRY_PI_4, program)
 
 
 class TwoArchitectures(SeveralPrograms):
