@@ -47,6 +47,16 @@ class ReleasedScenario(DeletionScenario):
 
 
 class Cluster(ReleasedScenario):
+    def join_again(self, shop: Node, office: Node) -> None:
+        """Follows docs/upgrade.md: that release did not save the shop, which stopped first, and the shop's token has expired."""
+        wait_until(lambda: "invitation expired" in shop.command("peers").stdout, "the shop is rejected")
+        token = office.command("cluster", "invite", "--role", "private").stdout
+        shop.stop()
+        shop.command("cluster", "leave")
+        shop.command("join", "-", stdin=token)
+        shop.start()
+        self.wait_for_peers([office, shop])
+
     def test_certificates_and_protections_stay_in_effect(self) -> None:
         office, shop, network = self.released("office"), self.released("shop"), free_network()
         trusted = office.write("released.crt", authority(office).read_text())
@@ -55,7 +65,7 @@ class Cluster(ReleasedScenario):
             own = KEEP + '[tls]\nnames = ["till.internal"]\n' if node is shop else ""
             node.configure(base + own + FAST + REPLICATED + retention(3) + MODULES + "replicas = 2\n")
             node.start()
-        self.wait_for_peers([office, shop])
+        self.join_again(shop, office)
         for node, name in (office, "n1"), (shop, "till.internal"), (shop, "registry.corp.example"):
             wait_until(lambda node=node, name=name: handshake(node, name, trusted), f"a certificate for {name}", 30)
         wait_until(lambda: progress(office, "n2").get("state") == "complete", "the rollout is complete", 30)
