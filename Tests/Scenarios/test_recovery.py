@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import time
 from functools import partial
 
 from harness import ROOT, Node, token, token_table, wait_until
@@ -189,6 +190,9 @@ class Decisions(RecoveryScenario):
         hq = self.head_office()
         hq.stop()
         shutil.copytree(FIXTURE / "fleet", data(hq) / "fleet", dirs_exist_ok=True)
+        # The time since the file was saved counts against the seven days.
+        saved = data(hq) / "fleet/recovery.json"
+        saved.write_text(json.dumps(json.loads(saved.read_text()) | {"counted": int(time.time() * 1000)}))
         hq.start()
         kinds = [change["kind"] for change in recovery(hq)["pending"]]
         self.assertEqual((kinds, site_of(hq, "bergen")["state"]), (["removal", "rollout", "setting"], "problem"))

@@ -62,7 +62,8 @@ class ReleasedFleet(SiteScenario):
         for blob in manifest["config"], *manifest["layers"]:
             reply = self.expect(node.ask("GET", f"/v2/{repository}/blobs/{blob['digest']}", login), 200)
             self.assertEqual(digest_of(reply.body), blob["digest"])
-        self.assertTrue(is_valid(node, "localhost", node.ca))
+        # A stored certificate that has expired is replaced after the start.
+        wait_until(lambda: is_valid(node, "localhost", node.ca), "the certificate is valid", 30)
 
     def assert_upgrades(self, in_scope):
         """Checks what all fleets have in common. `in_scope` is an image that shop-oslo may pull without a rollout."""

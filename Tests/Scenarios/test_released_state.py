@@ -9,9 +9,9 @@ from bucket_nodes import BucketScenario, await_saved, large
 from harness import ROOT, Node, basic, wait_until
 from hosted_images import APP, DeletionScenario, hosted
 from ports import free_network
-from rollouts import FAST, pins, progress
+from rollouts import FAST, key_of, pins, progress
 from test_originals import lose_index, quarantined, store
-from test_tls import authority, handshake
+from test_tls import authority, handshake, openssl
 from test_webhooks import Endpoint
 from upstreams import Image, Registry, digest_of
 
@@ -65,6 +65,9 @@ class Cluster(ReleasedScenario):
             own = KEEP + '[tls]\nnames = ["till.internal"]\n' if node is shop else ""
             node.configure(base + own + FAST + REPLICATED + retention(3) + MODULES + "replicas = 2\n")
             node.start()
+        # A member inherits no names from a certificate that has expired.
+        if openssl(store(shop).parent, "openssl x509 -checkend 0 -in tls/node.crt").returncode != 0:
+            office.command("tls", "grant", key_of(shop), "till.internal")
         self.join_again(shop, office)
         for node, name in (office, "n1"), (shop, "till.internal"), (shop, "registry.corp.example"):
             wait_until(lambda node=node, name=name: handshake(node, name, trusted), f"a certificate for {name}", 30)
@@ -87,7 +90,7 @@ class Cluster(ReleasedScenario):
     def test_a_backup_restores_the_ca_and_the_pins(self) -> None:
         node = self.node()
         node.configure(f'[node]\nname = "n1"\n[cluster]\nlisten = "{free_network()}.1:22891"\n' + hosted() + MODULES)
-        node.command("restore", unpack("backup", node.folder / "backup"))
+        node.command("restore", "--allow-old", unpack("backup", node.folder / "backup"))
         node.start()
         self.assert_tags(node, *BUILDS, "v1", "split")
         self.assertIn(f"oci/{APP}:build-1", pins(node))
@@ -180,7 +183,7 @@ class Bucket(BucketScenario, ReleasedScenario):
     def test_a_backup_in_a_bucket_is_restored(self) -> None:
         node = self.node()
         node.configure(hosted() + MODULES + self.s3.settings(node, None))
-        node.command("restore", self.backup)
+        node.command("restore", "--allow-old", self.backup)
         node.start()
         self.assert_tags(node, *BUILDS)
         self.assert_module(node)
