@@ -19,7 +19,7 @@ struct RegistryConfigurationTests {
         #expect(hub.endpoints.map(\.description) == ["https://registry-1.docker.io/"])
         #expect(hub.addsLibrary)
         #expect(hub.aliases.map(\.text).contains("index.docker.io"))
-        #expect(hub.freshFor == .seconds(300))
+        #expect(hub.freshFor == nil)
         let others = settings.entries.map(\.upstream).filter { $0.host != .dockerHub }
         #expect(others.count > 10)
         for other in others {
@@ -28,6 +28,17 @@ struct RegistryConfigurationTests {
             #expect(other.credential == nil)
         }
         #expect(Set(settings.entries.map(\.upstream.host)).count == settings.entries.count)
+    }
+
+    @Test(
+        arguments: [
+            ("", nil), ("[bandwidth]\nmetered = true\n", .seconds(300)),
+            ("[bandwidth]\nmetered = true\n[registry]\nfresh_for = \"0s\"\n", .zero),
+        ] as [(String, Duration?)])
+    func tagsHaveALifetimeOnlyIfConfiguredOrMetered(text: String, lifetime: Duration?) throws {
+        let settings = try registry(text + "[[registry.upstream]]\nname = \"corp.example\"")
+        #expect(settings.freshFor == lifetime)
+        #expect(settings.entries.allSatisfy { $0.upstream.freshFor == lifetime })
     }
 
     @Test func parsesAllRegistrySettings() throws {

@@ -15,8 +15,8 @@ public struct RegistryDirectory: Sendable {
     private let all: [RegistryUpstream]
     /// Maps names and aliases to their index in `all`.
     private let positions: [RegistryHost: Int]
-    /// How long tags of unlisted registries are served without revalidation.
-    package let freshFor: Duration
+    /// The value of `RegistryUpstream.freshFor` for unlisted registries.
+    package let freshFor: Duration?
     /// The short registry names of this node, its parents and the members of its cluster.
     package let shortNames: ShortNames
     /// The DNS names of the hosted registries: `HOST/site/app` is the repository `site/app`.
@@ -44,7 +44,7 @@ public struct RegistryDirectory: Sendable {
     package init(
         _ upstreams: [RegistryUpstream], defaultHost: RegistryHost?, parents: [Upstream],
         inherited: NameTable, hosts: [RegistryHost] = [], containerd: ContainerdHosts? = nil,
-        freshFor: Duration
+        freshFor: Duration?
     ) throws(RegistryDirectoryError) {
         var positions: [RegistryHost: Int] = [:]
         for (position, upstream) in upstreams.enumerated() {

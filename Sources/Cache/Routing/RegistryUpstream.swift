@@ -5,7 +5,8 @@ import Upstream
 
 /// The configuration of an upstream registry from which images are pulled through.
 public struct RegistryUpstream: Sendable, Equatable {
-    static let standardFreshFor = Duration.seconds(300)
+    /// The lifetime of the tags that are not revalidated on every pull, unless another is configured.
+    package static let standardFreshFor = Duration.seconds(300)
 
     /// The registry name used in image references and in the store.
     public var host: RegistryHost
@@ -31,8 +32,9 @@ public struct RegistryUpstream: Sendable, Equatable {
     public var credential: RegistryCredential?
     /// Whether client credentials that the node does not recognize are tried at this registry.
     public var passesCredentials = true
-    /// How long a tag is served without revalidation, and overrides by pattern of `repository:tag`.
-    public var freshFor = RegistryUpstream.standardFreshFor
+    /// How long a tag is served without revalidation, and overrides by pattern of `repository:tag`. Nil if
+    /// every pull revalidates its tag while the registry responds.
+    public var freshFor: Duration? = RegistryUpstream.standardFreshFor
     package var freshness: [TagFreshness] = []
     /// PEM files: the CAs trusted for this registry in addition to the system's, and the node's client
     /// certificate and key.
@@ -59,7 +61,7 @@ public struct RegistryUpstream: Sendable, Equatable {
     /// Creates the entry for a registry that this node's configuration does not list.
     package init(
         _ host: RegistryHost, through parents: [Upstream],
-        freshFor: Duration = RegistryUpstream.standardFreshFor
+        freshFor: Duration? = RegistryUpstream.standardFreshFor
     ) {
         self = RegistryUpstream(host: host, endpoints: []).through(parents)
         self.freshFor = freshFor
@@ -84,8 +86,8 @@ public struct RegistryUpstream: Sendable, Equatable {
     }
 
     /// Returns how long a tag is served without revalidation: the duration of the first pattern that matches
-    /// `repository:tag`, or else the registry's default.
-    package func freshFor(_ repository: Repository, _ tag: Tag) -> Duration {
+    /// `repository:tag`, or else the registry's. Returns nil if neither is configured.
+    package func freshFor(_ repository: Repository, _ tag: Tag) -> Duration? {
         guard !freshness.isEmpty else { return freshFor }
         let name = "\(repository.name):\(tag)"
         return freshness.first { $0.pattern.matches(name) }?.span ?? freshFor

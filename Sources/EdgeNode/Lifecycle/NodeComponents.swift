@@ -244,7 +244,8 @@ final class NodeComponents: Sendable {
         let node = TunnelNode(
             responder: responder, access: current.clients.accessControls.access,
             policy: current.clients.accessControls.policy, directory: current.registry.directory,
-            sessions: persistent.logins, isClientNode: current.configuration.mode.isClientNode,
+            coordinator: persistent.coordinator, sessions: persistent.logins,
+            isClientNode: current.configuration.mode.isClientNode,
             report: PullObserver.observingFallbacks(for: clients, ignoring: BuiltInImage.repository))
         return RegistryTunnels(
             current.configuration, node: node, proxies: current.secrets.proxies,

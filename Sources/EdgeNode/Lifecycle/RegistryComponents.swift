@@ -65,6 +65,7 @@ struct RegistryComponents: Sendable {
         }
         settings.missFor = configuration.registry.missFor
         settings.missForAtLeast = NodeConfiguration.shortestMiss
+        settings.servesWhenRefused = configuration.registry.servesWhenRefused
         settings.fillLimit = configuration.registry.fillLimit
         settings.pushCredentials = DataDirectory(configuration.node.dataDirectory).pushCredentials
         settings.loginRegistries = configuration.loginRegistries(

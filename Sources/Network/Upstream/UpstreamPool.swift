@@ -65,6 +65,7 @@ public final class UpstreamPool: Sendable {
     package let localHop: RequestChain.Hop?
     package let retryPolicy: UpstreamRetryPolicy
     package let preloaded = PreloadedResponses()
+    let responses = ResponseTracker()
     private let configuration: CircuitBreaker.Configuration
     private let metrics: UpstreamMetricsFamily
     private let bandwidth: BandwidthLimiter
@@ -180,11 +181,13 @@ public final class UpstreamPool: Sendable {
         let silence = request.silence ?? Self.silence
         let watch = DeadlineTimer(at: start + silence) { self.suspect(upstream, since: start) }
         defer { watch.cancel() }
+        // An upload takes as long as its body needs.
+        let measuredSince: ContinuousClock.Instant? = if case .change = request.method { nil } else { start }
         do {
             let answer = try await transport.get(request)
             measured.latency.observe(ContinuousClock.now - start)
             // A server that the upstream redirected to earlier may respond while the upstream itself is down.
-            if request.url.origin == upstream.base.origin { answered(upstream) }
+            if request.url.origin == upstream.base.origin { answered(upstream, since: measuredSince) }
             return UpstreamResponse(
                 metadata: upstream.isParent ? classified(answer.metadata, by: upstream) : answer.metadata,
                 body: WatchedBody(
@@ -296,6 +299,7 @@ public final class UpstreamPool: Sendable {
                 entries[upstream]?.foundNobody = failure?.silence != nil
                 return (before, entries[upstream]?.breaker.isBackingOff ?? false)
             }
+            if failure == nil { responses.update(upstream) { $0.answered(after: nil, now: .now) } }
             if let failure {
                 let isNew = now && !before
                 logger.log(
@@ -316,7 +320,9 @@ public final class UpstreamPool: Sendable {
         return (try? await verdict.value(within: timeout)) == true
     }
 
-    private func answered(_ upstream: Upstream) {
+    /// - Parameter start: when the request was sent, if its duration is a measure of the link.
+    func answered(_ upstream: Upstream, since start: ContinuousClock.Instant? = nil) {
+        responses.update(upstream) { $0.answered(after: start.map { .now - $0 }, now: .now) }
         entries.withLock { entries in
             entries[upstream]?.breaker.answered(now: .now)
             entries[upstream]?.lastFailure = nil
@@ -325,6 +331,7 @@ public final class UpstreamPool: Sendable {
     }
 
     fileprivate func received(_ count: Int, from upstream: Upstream) {
+        responses.noteBytes()
         metrics[upstream.name].bytes.add(count)
         bandwidth.received.add(upstream.trafficSource, count)
     }
@@ -337,13 +344,14 @@ public final class UpstreamPool: Sendable {
         // The failure of a redirect target says nothing about the upstream's health.
         guard failure.location == upstream.base.origin.authority else { return }
         guard failure.mayBeOutage else {
-            if case .refused = failure { answered(upstream) }
+            if case .refused = failure { answered(upstream, since: start) }
             return
         }
         entries.withLock { entries in
             entries[upstream]?.lastFailure = failure.description
             if failure.isNobodyThere { entries[upstream]?.lastUnconnected = start }
         }
+        if failure.isNobodyThere { responses.update(upstream) { $0.failed(since: start) } }
         suspect(upstream, since: start)
     }
 

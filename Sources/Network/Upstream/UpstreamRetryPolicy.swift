@@ -11,9 +11,11 @@ public struct UpstreamRetryPolicy: Sendable, Equatable {
     /// How long a request waits for an unreachable upstream, counted from its start. Once the outage has
     /// lasted this long, a request waits only for the next probe.
     public var outage: Duration = .seconds(5)
-    /// How long a request that has a fallback waits before the upstream's reachability is checked.
+    /// How long a request that has a fallback waits before the upstream's reachability is checked. It is also
+    /// the shortest time after which an upstream is presumed silent.
     package var quiet: Duration = .seconds(1)
-    /// How long that check waits for its probe: a few round trips on a slow link.
+    /// How long that check waits for its probe: a few round trips on a slow link. It also stands in for the
+    /// round trips of an upstream that has not responded yet.
     package var signOfLife: Duration = .milliseconds(2500)
 
     public init() {}

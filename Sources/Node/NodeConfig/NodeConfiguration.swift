@@ -149,7 +149,8 @@ extension NodeConfiguration {
         sumdbs = SumDBSettings.read(reader.list(SumDBSettings.self))
         go = GoSettings(reader.section(GoSettings.self), parents: upstream.parents, sumdbs: sumdbs)
         registry = RegistrySettings(
-            reader.section(RegistrySettings.self), hasParents: !upstream.parents.isEmpty)
+            reader.section(RegistrySettings.self), hasParents: !upstream.parents.isEmpty,
+            isMetered: bandwidth.isMetered)
         bucket = BucketSettings(
             reader.section(BucketSettings.self), hostsContent: !registry.hosted.isEmpty || !go.hosted.isEmpty,
             environment: environment)

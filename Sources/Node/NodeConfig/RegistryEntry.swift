@@ -33,7 +33,7 @@ package enum RegistrySecret: Sendable, Equatable {
 extension RegistryEntry {
     /// Reads one `[[registry.upstream]]` table.
     /// - Parameter freshFor: The value of `registry.fresh_for`.
-    static func read(_ section: SectionReader, freshFor: Duration) -> RegistryEntry? {
+    static func read(_ section: SectionReader, freshFor: Duration?) -> RegistryEntry? {
         let name = section.read("name", .registryHost, or: nil)
         // A built-in registry supplies the defaults, even if `registry.public` is false.
         let shipped = PublicRegistries.all.first { $0.upstream.host == name }?.upstream
@@ -52,7 +52,7 @@ extension RegistryEntry {
         let pushers = section.read("push", .accessList, or: [])
         upstream.push = pushers.isEmpty && !section.has("push") ? upstream.push : pushers
         upstream.freshFor = section.read(
-            "fresh_for", .duration(.zero...Duration.decade), or: freshFor)
+            "fresh_for", SettingKind.duration(.zero...Duration.decade).map(Optional.some), or: freshFor)
         upstream.freshness = readFreshness(section)
         upstream.caFiles = section.read("ca_files", .paths, or: [])
         upstream.clientCertificateFile = section.read("client_certificate_file", .path, or: nil)

@@ -12,8 +12,11 @@ package struct RegistrySettings: Sendable, Equatable {
     package var inheritsDefault = true
     /// Whether parents may have registries that are not listed here.
     var hasParents = false
-    /// How long a tag is served from the cache without revalidation, unless its registry overrides this.
-    package var freshFor = Duration.seconds(300)
+    /// How long a tag is served from the cache without revalidation, unless its registry overrides this. Nil
+    /// if every pull revalidates its tag while the registry responds.
+    package var freshFor: Duration?
+    /// Whether public content is served while its registry refuses all anonymous requests.
+    package var servesWhenRefused = true
     package var missFor = Duration.seconds(60)
     package var fillLimit: Int64 = 64 << 20
     /// A Docker `config.json` with credentials for registries that have none configured.
@@ -34,12 +37,14 @@ package struct RegistrySettings: Sendable, Equatable {
 extension RegistrySettings: RebuiltSection {
     static let tableName = "registry"
 
-    init(_ section: SectionReader, hasParents: Bool) {
+    init(_ section: SectionReader, hasParents: Bool, isMetered: Bool) {
         self.init()
         let wanted = section.read("default", .string, or: RegistryHost.dockerHub.text)
         inheritsDefault = wanted == RegistryHost.dockerHub.text
         self.hasParents = hasParents
-        freshFor = section.read("fresh_for", .anyDuration, or: freshFor)
+        freshFor = section.read("fresh_for", SettingKind.anyDuration.map(Optional.some), or: nil)
+        if freshFor == nil, isMetered { freshFor = RegistryUpstream.standardFreshFor }
+        servesWhenRefused = section.read("serve_when_refused", .flag, or: servesWhenRefused)
         missFor = section.read("miss_for", .anyDuration, or: missFor)
         fillLimit = section.read("fill_limit", .size(), or: fillLimit)
         dockerConfig = section.read("docker_config", .path, or: nil)

@@ -94,6 +94,7 @@ public final class GoModuleResponder: Responder {
                 timeout: configuration.refreshTimeout, missFor: configuration.missFor,
                 missForAtLeast: configuration.missForAtLeast ?? configuration.missFor,
                 missesAtMost: configuration.missesAtMost), coordinator: coordinator, logger: logger)
+        sources.followNeighbors()
         readAhead = ModuleReadAhead(sources: sources)
         zips = ModuleZips(
             sources: sources,
@@ -247,7 +248,8 @@ public final class GoModuleResponder: Responder {
     func answer(_ target: GoTarget, _ request: Request, _ admission: Admission) -> Answer {
         let resource = target.resource
         guard let (reference, object) = coordinator.hotReference(resource.name, for: request), let object,
-            sources.isFresh(resource, reference), resource.isImmutable || !request.wantsRenewal,
+            !resource.namesVersions, sources.isFresh(resource, reference),
+            resource.isImmutable || !request.wantsRenewal,
             admission.includes(reference.access) || !review.isSuspect(reference),
             resource.kind != .zip || BodyPrefix(of: request) == nil
         else {
@@ -331,8 +333,12 @@ public final class GoModuleResponder: Responder {
             resource: resource, admission: admission, sources: sources, readAhead: readAhead,
             fetchZip: { await self.fetchWhole($0, for: request, $1) },
             admit: { admission == .command ? admission : await self.admission(of: request, to: $0) })
+        var isRefresh = request.wantsRenewal
+        if let cached, !isRefresh, !request.forbidsFetching {
+            isRefresh = await file.mayOfferUnavailableVersion(cached, within: configuration.refreshTimeout)
+        }
         switch await names.answer(
-            file, cached: cached, mayAsk: !request.forbidsFetching, isRefresh: request.wantsRenewal)
+            file, cached: cached, mayAsk: !request.forbidsFetching, isRefresh: isRefresh)
         {
         case .found(let content, let stale):
             if readsAhead, resource.kind == .mod {

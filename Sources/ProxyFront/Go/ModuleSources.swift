@@ -44,7 +44,7 @@ package struct ModuleSources: Sendable {
     func isFresh(_ resource: GoResource, _ reference: Reference) -> Bool {
         resource.isImmutable
             ? isFinal(resource, reference)
-            : coordinator.isFresh(reference, for: freshFor(resource)) && outage(for: resource.module) == nil
+            : coordinator.isFresh(reference, for: freshFor(resource)) && !isDown(for: resource.module)
     }
 
     /// Returns the freshness lifetime of a mutable resource.
@@ -63,6 +63,32 @@ package struct ModuleSources: Sendable {
             shortest = min(shortest, outage)
         }
         return shortest
+    }
+
+    /// Returns whether the latest evidence shows that the authoritative upstreams of a module are down.
+    func isDown(for module: ModulePath) -> Bool {
+        authoritativeUpstreams(about: module).allSatisfy(pool.seemsDown)
+    }
+
+    /// Probes the authoritative upstreams of a module, and returns whether any of them responds.
+    func responds(about module: ModulePath, within limit: Duration) async -> Bool {
+        await withTaskGroup(of: Bool.self) { [pool] group in
+            for upstream in authoritativeUpstreams(about: module) {
+                group.addTask { await pool.responds(upstream, within: limit) }
+            }
+            defer { group.cancelAll() }
+            return await group.contains(true)
+        }
+    }
+
+    /// Presumes an upstream silent, until it answers a probe, whenever a neighbor reports that it is.
+    func followNeighbors() {
+        let known = upstreams.forPublic.list.upstreams + upstreams.forPrivate.list.upstreams
+        coordinator.outages.observe(for: "go") { [pool] name in
+            for upstream in known where upstream.name == name {
+                pool.presumeSilent(upstream, after: ZoneOutages.noticeDelay)
+            }
+        }
     }
 
     /// Returns the upstreams that may give the final response for a module: all up to and including the first

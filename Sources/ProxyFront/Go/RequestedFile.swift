@@ -30,21 +30,26 @@ struct RequestedFile: NamedResource {
     var name: ReferenceName { resource.name }
     var upstream: String { upstreams.list.upstreams.first?.name ?? "" }
 
-    /// Whether the authoritative upstream is in backoff.
-    var isUnreachable: Bool { outage != nil }
+    var isUnreachable: Bool { sources.isDown(for: resource.module) }
 
     /// A shorter outage may be just a restart.
     var isLongUnreachable: Bool { outage.map { $0 > .seconds(2) } ?? false }
 
     var isSilent: Bool {
-        sources.authoritativeUpstreams(about: resource.module).allSatisfy(sources.pool.isSilent)
+        let pool = sources.pool
+        return sources.authoritativeUpstreams(about: resource.module).allSatisfy {
+            pool.isPresumedSilent($0) || pool.isSilent($0) && !pool.isBackingOff($0)
+        }
     }
 
-    func isSilent(since start: ContinuousClock.Instant) async -> Bool {
-        for upstream in sources.authoritativeUpstreams(about: resource.module) {
-            guard await sources.pool.isSilent(upstream, since: start) else { return false }
+    func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
+        await withTaskGroup(of: Bool.self) { [pool = sources.pool] group in
+            for upstream in sources.authoritativeUpstreams(about: resource.module) {
+                group.addTask { await pool.fallsSilent(upstream, since: start, within: limit) }
+            }
+            defer { group.cancelAll() }
+            return await group.allSatisfy { $0 }
         }
-        return true
     }
 
     private var outage: Duration? { sources.outage(for: resource.module) }
@@ -71,13 +76,25 @@ struct RequestedFile: NamedResource {
         let given = early == nil ? await fromPeers(lookup) : nil
         if let given, given.reference.verified != .unverified { return given }
         do {
-            return try await fromUpstream(lookup, early: early, mayWait: cached == nil)
+            // go also lists every parent path of a module, and waits for all responses although it needs only one.
+            if resource.namesVersions, cached == nil, early == nil { try await failIfDown() }
+            return try await fromUpstream(
+                lookup, early: early, mayWait: cached == nil && !resource.namesVersions)
         } catch {
             let failure = FetchFailure(error)
             // An unverified file from a peer is better than none.
             if let given, case .upstream = failure, verdict(of: failure) == .none { return given }
             throw failure
         }
+    }
+
+    /// Throws during a known outage, unless a probe shows that it has ended.
+    private func failIfDown() async throws(UpstreamFailure) {
+        guard isUnreachable, !upstreams.list.entries.isEmpty,
+            await !sources.responds(about: resource.module, within: sources.pool.retryPolicy.outage)
+        else { return }
+        let cause = sources.pool.health.first { $0.upstream == upstream }?.lastFailure
+        throw .backingOff(upstream: upstream, retryIn: .seconds(1), cause: cause)
     }
 
     /// - Parameter early: the upstream's response, if it was read ahead.
@@ -150,15 +167,16 @@ struct RequestedFile: NamedResource {
         if content.reference.verified == .unverified { sources.unverified.add(name) }
     }
 
-    /// go needs a module's list or latest version even to install a given one, so the cached zips stand in for a
-    /// module that its upstream has deleted. A hosted module is deleted on purpose.
+    /// go needs a module's list or latest version even to install a given one, so the zone's zips stand in for a
+    /// module that was imported, or that its upstream has deleted. A hosted module is deleted on purpose.
     func retained() async -> NamedContent? {
         let path = resource.module
         guard resource.kind != .mod, resource.kind != .zip, !sources.upstreams.isHostedAnywhere(path),
-            let module = try? await CachedModule(
-                path, in: coordinator, admits: { admission.includes($0.access) }),
-            !module.zips.isEmpty
+            var module = try? await CachedModule(
+                path, in: coordinator, admits: { admission.includes($0.access) })
         else { return nil }
+        module.add(await versions(atOthers: nil, without: module))
+        guard !module.zips.isEmpty else { return nil }
         if resource.kind == .latest {
             // `@latest` is optional, so only a missing list shows that the module is gone.
             let refusals = PersistentNegativeCache(coordinator: coordinator, logger: sources.logger)
@@ -187,7 +205,9 @@ struct RequestedFile: NamedResource {
             sources.logger.error("failed to list the cached versions of \(resource.module): \(error)")
             return cached
         }
-        if isUnreachable { module.add(await versions(atOthers: cached, without: module)) }
+        if isUnreachable, resource.namesVersions {
+            module.add(await versions(atOthers: cached, without: module))
+        }
         guard !module.isEmpty, let bytes = await bytes(of: module, cached) else { return cached }
         // The cached files may be private, and other clients must not see them.
         var made = content(
@@ -201,7 +221,7 @@ struct RequestedFile: NamedResource {
     private func versions(atOthers cached: NamedContent?, without module: CachedModule) async
         -> [ModuleVersion]
     {
-        guard resource.namesVersions, let peers = coordinator.peers,
+        guard let peers = coordinator.peers,
             let listing = try? GoResource(.list(resource.module))
         else { return [] }
         let list = resource.kind == .list ? cached : await coordinator.content(listing.name)
@@ -211,7 +231,7 @@ struct RequestedFile: NamedResource {
         let size = list?.object.size ?? 0
         let reservation = await MemoryBudget.parsing.reserve(forInputOf: size)
         defer { reservation?.release() }
-        var named: Set<ModuleVersion> = []
+        var (named, stated): (Set<ModuleVersion>, Set<ModuleVersion>) = ([], [])
         if let list, admission.includes(list.reference.access),
             let bytes = try? await list.object.wholeBytes(atMost: listing.limit)
         {
@@ -225,16 +245,18 @@ struct RequestedFile: NamedResource {
         if let name = ModuleNames.cachedVersions(of: resource.module) {
             for file in await peers.contentsOfNeighbors(name, limit: Int(MemoryBudget.smallInputSize))
             where admission.includes(file.metadata.access) {
-                named.formUnion(VersionList.versions(in: file.bytes))
+                stated.formUnion(VersionList.versions(in: file.bytes))
             }
         }
         var names: [ReferenceName: ModuleVersion] = [:]
-        for version in named.subtracting(module.zips) {
+        for version in named.subtracting(stated).subtracting(module.zips) {
             let identity = ModuleIdentity(path: resource.module, version: version)
             if let file = try? ModuleFile(identity, .zip) { names[file.name] = version }
         }
         let isVerifiable = check.hasDatabase(resource.module)
-        return await peers.cached(Array(names.keys), isVerifiable: isVerifiable).compactMap { names[$0] }
+        let announced = names.isEmpty ? [] : await peers.cached(Array(names.keys), isVerifiable: isVerifiable)
+        // A neighbor's own list is ahead of its inventory.
+        return announced.compactMap { names[$0] } + stated.filter(resource.module.admits)
     }
 
     private func bytes(of module: CachedModule, _ cached: NamedContent?) async -> [UInt8]? {

@@ -37,7 +37,9 @@ struct ImageListNames: StatedNameSharing {
         }
     }
 
-    func kind(of name: ReferenceName) -> SharedName { .mutable }
+    func kind(of name: ReferenceName) -> SharedName {
+        list == .tags && CachedTagNames.parse(name) != nil ? .own : .mutable
+    }
 
     func copy(of name: ReferenceName, in coordinator: FetchCoordinator) -> (any StatedName)? {
         let type = list == .tags ? "text/plain" : MediaType.index
@@ -47,6 +49,9 @@ struct ImageListNames: StatedNameSharing {
     }
 
     func synthesizer(of name: ReferenceName) -> Synthesis? {
+        if list == .tags, let (view, subject) = CachedTagNames.parse(name) {
+            return view.synthesizer(of: subject, as: name)
+        }
         let subject = name.text.dropFirst(prefix.utf8.count)
         let start =
             switch list {

@@ -20,6 +20,7 @@ final class ListEndpoint: Sendable {
 
     private let source: any RegistrySource
     private let access: RepositoryAccess
+    private let refusals: AnonymousRefusals
     private let names: NamePuller
     private let coordinator: FetchCoordinator
     private let freshFor: Duration
@@ -28,10 +29,11 @@ final class ListEndpoint: Sendable {
 
     /// - Parameter freshFor: how long a list is served without revalidation.
     init(
-        source: any RegistrySource, access: RepositoryAccess, names: NamePuller,
+        source: any RegistrySource, access: RepositoryAccess, refusals: AnonymousRefusals, names: NamePuller,
         coordinator: FetchCoordinator,
         freshFor: Duration, logger: Logger
     ) {
+        self.refusals = refusals
         (self.source, self.access, self.names) = (source, access, names)
         (self.coordinator, self.freshFor, self.logger) = (coordinator, freshFor, logger)
     }
@@ -44,8 +46,10 @@ final class ListEndpoint: Sendable {
         joined: @escaping @Sendable (_ last: [UInt8]?) async -> [UInt8]?
     ) async throws(FetchFailure) -> (content: NamedContent, stale: Staleness?) {
         let list = RepositoryList(
-            name: name, contentType: type, admitted: admitted, access: access, source: source,
-            clock: coordinator.clock, freshFor: min(freshFor, admitted.upstream.freshFor), ask: ask,
+            name: name, contentType: type, admitted: admitted, access: access, refusals: refusals,
+            source: source,
+            clock: coordinator.clock, freshFor: min(freshFor, admitted.upstream.freshFor ?? freshFor),
+            ask: ask,
             read: read, shared: shared, joined: joined)
         let cached = await list.cached(in: coordinator)
         switch await names.answer(list, cached: cached, isRefresh: admitted.request.wantsRenewal) {
@@ -74,7 +78,7 @@ final class ListEndpoint: Sendable {
                 read: { Self.storedTags($0) },
                 shared: PeerLists.sharedLines,
                 joined: { last in
-                    let cached = await self.cachedTags(admitted)
+                    let cached = await self.cachedTags(admitted) + self.tagsOfNeighbors(admitted)
                     guard last != nil || !cached.isEmpty else { return nil }
                     return SortedNames(Set(Self.tags(last ?? [])).union(cached)).bytes
                 })
@@ -112,6 +116,13 @@ final class ListEndpoint: Sendable {
             logger.error("failed to list the cached tags of \(admitted.repository): \(error)")
             return []
         }
+    }
+
+    /// Returns the tags that trusted neighbors have cached and that this client may read.
+    private func tagsOfNeighbors(_ admitted: AdmittedRequest) async -> [String] {
+        let view: CachedTagNames = admitted.admission.includesPrivate ? .all : .public
+        return await view.ofNeighbors(admitted.repository.description, coordinator.peers)
+            .filter { (try? Tag($0)) != nil }
     }
 
     // MARK: referrers

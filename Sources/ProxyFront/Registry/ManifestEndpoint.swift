@@ -46,7 +46,7 @@ final class ManifestEndpoint: Sendable {
         if isHosted, !cached.isPushed(to: admitted.repository.registry) { return nil }
         var tag: Tag?
         if case .tag(let mutable) = reference {
-            guard coordinator.isFresh(cached, for: admitted.upstream.freshFor(admitted.repository, mutable)),
+            guard coordinator.isFresh(cached, for: admitted.freshFor(mutable)),
                 !admitted.request.wantsRenewal,
                 AcceptList(admitted.request.headers).accepts(cached.contentType)
             else { return nil }
@@ -124,7 +124,7 @@ final class ManifestEndpoint: Sendable {
             if stale == nil { content = await negotiate(content, tag, admitted) }
             // Do not substitute if the upstream is only slow: the new image's download may be saturating the
             // WAN link.
-            if let stale, stale.isNobodyThere || requested.isUnreachable {
+            if let stale, stale.isNobodyThere || requested.isUnreachable || requested.isSilent {
                 content = await requested.substitute(for: content, of: tag) ?? content
             }
             if content.reference.digest != known {
@@ -134,8 +134,10 @@ final class ManifestEndpoint: Sendable {
             return (content, stale)
         case .failed(let failure, let isKept):
             // This node or a peer has the manifest. Clients send their credentials only after a challenge.
-            let isWithheld = cached != nil && open == nil || requested.withheld.current != nil
-            if isWithheld, isKept || !failure.isVerdict { throw admitted.privacyError }
+            if requested.withheld.current != nil { throw admitted.privacyError }
+            if let cached, open == nil, isKept || !failure.isVerdict || cached.reference.isImported {
+                throw admitted.privacyError
+            }
             throw admitted.error(failure)
         }
     }

@@ -11,6 +11,7 @@ import Upstream
 struct ManifestFetch: Sendable {
     let source: any RegistrySource
     let access: RepositoryAccess
+    let refusals: AnonymousRefusals
     let coordinator: FetchCoordinator
     /// The delay before each retry of a failed upstream request.
     let retryPauses: [Duration]
@@ -34,7 +35,10 @@ struct ManifestFetch: Sendable {
         accept: AcceptList = AcceptList()
     ) async throws(FetchFailure) -> ManifestMetadata {
         do throws(UpstreamFailure) {
-            return try await source.head(.tag(tag), of: repository, accept: accept.types, as: requester)
+            let metadata = try await source.head(
+                .tag(tag), of: repository, accept: accept.types, as: requester)
+            if metadata.access == .public { refusals.served(by: repository.registry) }
+            return metadata
         } catch {
             throw .upstream(error)
         }

@@ -10,6 +10,7 @@ protocol RegistryResource: NamedResource {
     var admitted: AdmittedRequest { get }
     var access: RepositoryAccess { get }
     var source: any RegistrySource { get }
+    var refusals: AnonymousRefusals { get }
     /// Checks whether the upstream serves the resource to a given identity.
     var probe: RepositoryAccess.Probe { get }
 }
@@ -33,6 +34,20 @@ extension RegistryResource {
     }
 
     func verdict(of failure: FetchFailure) -> NamePlan.Verdict {
-        failure.isNotFound ? .missing : failure.needsAuthentication ? .refused : .none
+        guard failure.needsAuthentication else { return failure.isNotFound ? .missing : .none }
+        if case .upstream(.refused(let refusal)) = failure, refusal.isOfParent { return .denied }
+        return .refused
+    }
+
+    /// A parent decides for its children whether a refusal stands.
+    func refusesEverybody(whileCached cached: Reference?) async -> Bool {
+        guard (connection?.upstream ?? admitted.upstream).parents.isEmpty else { return false }
+        return await refusals.concernEverybody(admitted.repository, whileCached: cached)
+    }
+
+    /// Nil on a client node, whose `DirectRegistries` know whether the site and the registry respond.
+    var connection: RegistryConnection? {
+        guard (source as? RegistryClient)?.direct == nil else { return nil }
+        return (source as? any RegistryConnections)?.connection(to: admitted.repository.registry)
     }
 }

@@ -72,16 +72,20 @@ public final class RegistryResponder: Responder {
                 timeout: settings.refreshTimeout, missFor: settings.missFor,
                 missForAtLeast: settings.missForAtLeast ?? settings.missFor,
                 missesAtMost: settings.missesAtMost), coordinator: coordinator, logger: logger)
+        let refusals = AnonymousRefusals(
+            source: source, coordinator: coordinator, isEnabled: settings.servesWhenRefused, logger: logger)
+        connections?.followNeighbors(coordinator.outages)
         manifests = ManifestEndpoint(
             access: rights, names: names,
             manifests: ManifestFetch(
-                source: source, access: rights, coordinator: coordinator, retryPauses: settings.retryPauses),
+                source: source, access: rights, refusals: refusals, coordinator: coordinator,
+                retryPauses: settings.retryPauses),
             manifestStore: manifestStore, audit: audit)
         blobs = BlobEndpoint(
             source: source, access: rights, manifestStore: manifestStore, settings: settings, audit: audit,
             logger: logger)
         let lists = ListEndpoint(
-            source: source, access: rights, names: names, coordinator: coordinator,
+            source: source, access: rights, refusals: refusals, names: names, coordinator: coordinator,
             freshFor: settings.listsFreshFor, logger: logger)
         catalog = CatalogEndpoint(
             directory: directory, store: coordinator.store, hosted: hosting.content.hosted, access: access,

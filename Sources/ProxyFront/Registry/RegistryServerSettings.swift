@@ -5,6 +5,8 @@ import RegistryCore
 public struct RegistryServerSettings: Sendable {
     /// How long a client waits for the upstream to revalidate a stale cached tag.
     public var refreshTimeout: Duration = .seconds(3)
+    /// Whether public content is served while its registry refuses all anonymous requests.
+    package var servesWhenRefused = true
     /// How long a "not found" response from the upstream is cached.
     public var missFor: Duration = .seconds(60)
     /// The minimum for `missFor`, used if the upstream responded quickly. If nil, `missFor` always applies.

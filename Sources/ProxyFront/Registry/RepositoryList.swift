@@ -19,6 +19,7 @@ struct RepositoryList: RegistryResource {
     let contentType: String
     let admitted: AdmittedRequest
     let access: RepositoryAccess
+    let refusals: AnonymousRefusals
     let source: any RegistrySource
     let clock: StoreClock
     let freshFor: Duration
@@ -36,7 +37,16 @@ struct RepositoryList: RegistryResource {
 
     var isMutable: Bool { true }
 
-    func lifetime(of cached: Reference) -> NamePlan.Lifetime { .limited(freshFor: freshFor) }
+    /// During an outage, even a young list is merged with the cached content.
+    func lifetime(of cached: Reference) -> NamePlan.Lifetime {
+        .limited(freshFor: isUnreachable || isSilent ? .zero : freshFor)
+    }
+
+    var isSilent: Bool { connection?.isPresumedSilent == true }
+
+    func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
+        await connection?.fallsSilent(since: start, within: limit) ?? false
+    }
 
     func fetch(
         as requester: UpstreamIdentity, over cached: NamedContent?

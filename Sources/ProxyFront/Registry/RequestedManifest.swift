@@ -1,3 +1,4 @@
+import Access
 import Bandwidth
 import ChunkStore
 import HTTPFront
@@ -5,6 +6,7 @@ import OCI
 import OCIClient
 import PullThrough
 import RegistryCore
+import Routing
 import Support
 import Upstream
 
@@ -30,6 +32,7 @@ struct RequestedManifest: RegistryResource {
     var name: ReferenceName { repository.referenceName(of: reference) }
     var access: RepositoryAccess { manifests.access }
     var source: any RegistrySource { manifests.source }
+    var refusals: AnonymousRefusals { manifests.refusals }
 
     /// Probes the tag or, if it no longer exists, its last digest. Credentials that grant access to either
     /// are valid.
@@ -49,20 +52,30 @@ struct RequestedManifest: RegistryResource {
         guard cached.isOfManifest else { return .limited(freshFor: .zero) }
         return switch reference {
         case .digest: .unlimited()
-        case .tag(let tag): .limited(freshFor: admitted.upstream.freshFor(repository, tag))
+        case .tag(let tag): .limited(freshFor: admitted.freshFor(tag))
         }
     }
 
     /// Signature tags are exempt, because clients look them up for every image and they rarely exist.
-    var isAlwaysRevalidated: Bool {
-        guard case .tag(let tag) = reference, !tag.isOfDigest else { return false }
-        return admitted.upstream.freshFor(repository, tag) == .zero
+    var revalidation: NamePlan.Revalidation {
+        guard case .tag(let tag) = reference, !tag.isOfDigest, admitted.freshFor(tag) == .zero else {
+            return .whenExpired
+        }
+        return admitted.upstream.freshFor(repository, tag) == nil ? .everyRequest : .strict
     }
 
-    func isSilent(since start: ContinuousClock.Instant) async -> Bool {
+    var takesStatementsWhenSlow: Bool {
+        guard case .tag(let tag) = reference else { return false }
+        return !tag.isOfDigest && revalidation != .strict
+    }
+
+    var isSilent: Bool { isMutable && revalidation != .strict && connection?.isPresumedSilent == true }
+
+    func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
         if let direct = (source as? RegistryClient)?.direct { return await direct.isSilent(since: start) }
-        guard isAlwaysRevalidated, let connections = source as? any RegistryConnections else { return false }
-        return await connections.connection(to: repository.registry)?.isUnresponsive(since: start) ?? false
+        guard isMutable, let connection else { return false }
+        if revalidation == .strict { return await connection.isUnresponsive(since: start) }
+        return await connection.fallsSilent(since: start, within: limit)
     }
 
     // MARK: upstream
@@ -205,7 +218,11 @@ struct RequestedManifest: RegistryResource {
             content.others = [link]
         }
         // The use of credentials does not imply that the repository requires them.
-        if given == .public || access.isClosed(repository) { content.reference.access = given }
+        if given == .public {
+            content.reference.access = .public
+        } else if access.isClosed(repository), await !refusesEverybody(whileCached: tag) {
+            content.reference.access = .private
+        }
         return content
     }
 
@@ -248,7 +265,7 @@ struct RequestedManifest: RegistryResource {
         let (coordinator, cached) = (manifests.coordinator, current.reference)
         if let earlier = await previous.substitute(for: cached, of: tag) { return earlier.image }
         // Once the upstream has confirmed a tag again, machines probably run its image.
-        guard coordinator.peers != nil, cached.origin != .imported,
+        guard coordinator.peers != nil, !cached.isImported,
             cached.checked.milliseconds - cached.learned.milliseconds < 1000,
             await !availability.isPullable(cached.digest)
         else { return nil }
@@ -258,6 +275,7 @@ struct RequestedManifest: RegistryResource {
     // MARK: statements of peers
 
     var isMutable: Bool { if case .tag = reference { true } else { false } }
+    var isImportable: Bool { isMutable }
     var statedLimit: Int64? { isMutable ? Manifest.limit : nil }
 
     private var availability: ImageAvailability {
@@ -282,5 +300,15 @@ struct RequestedManifest: RegistryResource {
         found.others.append(found.reference)
         found.reference = tagged(found.reference)
         return found
+    }
+}
+
+extension AdmittedRequest {
+    /// Returns how long a tag is served to this caller without revalidation. By default, a pull always revalidates.
+    /// Signature tags and the node's own periodic lookups do not, because nobody has just pushed what they look for.
+    func freshFor(_ tag: Tag) -> Duration {
+        if let configured = upstream.freshFor(repository, tag) { return configured }
+        let isPull = !tag.isOfDigest && admission.user != Admission.command.user
+        return isPull ? .zero : RegistryUpstream.standardFreshFor
     }
 }

@@ -22,6 +22,7 @@ struct StatedTag: StatedName {
     }
 
     var isMutable: Bool { true }
+    var isImportable: Bool { true }
     var keepsRefusals: Bool { true }
     var statedLimit: Int64? { Manifest.limit }
 

@@ -192,7 +192,7 @@ package struct NameGate: Responder {
         switch endpoint {
         case .manifest(.tag(let tag)):
             guess.reference = repository.referenceName(of: tag)
-            guess.freshFor = upstream.freshFor(repository, tag)
+            guess.freshFor = upstream.freshFor(repository, tag) ?? RegistryUpstream.standardFreshFor
         case .manifest(.digest(let digest)), .blob(let digest):
             (guess.reference, guess.repository) = (repository.referenceName(of: digest), repository)
         case .tags, .referrers: guess.repository = repository

@@ -1,6 +1,7 @@
 import Access
 import HTTPFront
 import OCI
+import PullThrough
 import RegistryCore
 import Routing
 import Support
@@ -11,6 +12,7 @@ package struct TunnelNode: Sendable {
     let access: AccessRules
     private let policy: any PolicyControl
     private let directory: RegistryDirectory
+    private let coordinator: FetchCoordinator
     let sessions: SessionTokenIssuer
     /// A client node does not get docker's logins. It would serve what it fetched with them to all local users.
     let isClientNode: Bool
@@ -22,13 +24,14 @@ package struct TunnelNode: Sendable {
     package init(
         responder: any Responder, access: AccessRules, policy: any PolicyControl,
         directory: RegistryDirectory,
-        sessions: SessionTokenIssuer, isClientNode: Bool,
+        coordinator: FetchCoordinator, sessions: SessionTokenIssuer, isClientNode: Bool,
         report: @escaping @Sendable (Request, Response) -> Void
     ) {
         self.responder = responder
         self.access = access
         self.policy = policy
         self.directory = directory
+        self.coordinator = coordinator
         self.sessions = sessions
         self.isClientNode = isClientNode
         self.report = report
@@ -42,6 +45,26 @@ package struct TunnelNode: Sendable {
         guard access.allowsAnonymous(request), case .success(let scope) = await access.scope(of: request)
         else { return false }
         return directory.upstreams.contains { scope.gives(.private, of: $0.host) }
+    }
+
+    /// Ends the freshness of the tags that a request may have moved or deleted at the registry.
+    /// - Parameter request: the request as the node would get it.
+    func noteChange(by request: Request, _ response: Response) async {
+        // After a server error or a broken connection, the outcome is unknown.
+        guard request.method == .put || request.method == .delete,
+            !(400..<500).contains(response.status.code),
+            let asked = try? RegistryRequest(target: request.target, query: request.query),
+            case .manifest(let reference) = asked.endpoint,
+            let repository = try? directory.resolve(path: asked.path, namespace: asked.namespace).repository
+        else { return }
+        let fields = (try? RegistryRequest.all(of: request.query ?? "")) ?? []
+        var tags = fields.compactMap { $0.0 == "tag" ? try? Tag($0.1) : nil }
+        if case .tag(let tag) = reference { tags.append(tag) }
+        let stated = request.method == .put ? response.headers["Docker-Content-Digest"] : nil
+        for tag in tags {
+            await coordinator.notePassedPush(
+                of: repository.referenceName(of: tag), to: stated.flatMap { try? Digest(parsing: $0) })
+        }
     }
 
     /// Returns the denial if the node's policy forbids a name.

@@ -67,11 +67,14 @@ package struct TunneledRegistry: Sendable {
     private func forward(
         _ request: Request, _ credentials: TunnelCredentials, bodyStart: ByteBuffer = ByteBuffer()
     ) async -> Response {
+        let response: Response
         do {
-            return try await fallback.response(to: request, credentials, bodyStart: bodyStart)
+            response = try await fallback.response(to: request, credentials, bodyStart: bodyStart)
         } catch {
-            return error.response
+            response = error.response
         }
+        await node.noteChange(by: nodeRequest(for: request, credentials), response)
+        return response
     }
 
     /// Answers `/v2/`, where docker learns how to authenticate and `docker login` checks a password.

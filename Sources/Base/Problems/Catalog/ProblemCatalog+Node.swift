@@ -6,7 +6,8 @@ extension ProblemCatalog {
             .replicaCorruptPeersAway, .onlyReplicaCorrupt, .queuedPushCorrupt, .uploadCorrupt, .standalone,
             .standaloneJoinFailed, .standaloneWrongKey, .nodeKeyShared, .peerKeyShared,
             .clusterCertificateExpiring, .tlsCertificateExpiring, .tlsCertificateExpired,
-            .changedFilesNotLoaded, .credentialsRevoked, .unclassified, .unclassifiedAlarm,
+            .changedFilesNotLoaded, .credentialsRevoked, .registryRefusesAnonymous, .unclassified,
+            .unclassifiedAlarm,
         ])
 }
 
@@ -42,6 +43,18 @@ extension ProblemCode {
             edgenode site config {site:shell} --set store.capacity=SIZE
             """,
         isPublic: true)
+
+    package static let registryRefusesAnonymous = ProblemCode(
+        "registry_refuses_anonymous", .warning,
+        summary: "a registry refuses anonymous requests for content that was public",
+        text: """
+            {subject} refuses anonymous requests for its public repositories; cached images are served without \
+            checking their tags
+            """,
+        remedy: """
+            wait until the registry has recovered, or give the node a login for it in [[registry.upstream]]; to pass \
+            the refusal on to clients, set registry.serve_when_refused = false
+            """)
 
     // MARK: corrupt content
 

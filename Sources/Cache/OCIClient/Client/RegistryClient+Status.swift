@@ -1,4 +1,5 @@
 import OCI
+import PullThrough
 import Upstream
 
 /// The status of an upstream registry, for operators.
@@ -41,6 +42,18 @@ extension RegistryClient {
     }
 }
 
+extension RegistryConnections {
+    /// Presumes a registry silent, until it answers a probe, whenever a neighbor reports that it is.
+    package func followNeighbors(_ outages: ZoneOutages) {
+        outages.observe(for: "registry") { name in
+            guard let host = try? RegistryHost(name), let connection = connection(to: host) else { return }
+            for endpoint in connection.endpoints {
+                connection.pool.presumeSilent(endpoint.upstream, after: ZoneOutages.noticeDelay)
+            }
+        }
+    }
+}
+
 extension RegistryConnection {
     fileprivate func failure(of login: ResolvedCredential) async -> UpstreamFailure? {
         guard let endpoint = endpoints.first, let any = try? RepositoryName("any") else { return nil }
@@ -67,6 +80,22 @@ extension RegistryConnection {
         }
         try? await Task.sleep(until: start + .seconds(3))
         return endpoints.allSatisfy { pool.isSilent($0.upstream) }
+    }
+
+    /// Whether every endpoint has fallen silent and has not answered a probe since.
+    package var isPresumedSilent: Bool {
+        !endpoints.isEmpty && endpoints.allSatisfy { pool.isPresumedSilent($0.upstream) }
+    }
+
+    /// Returns whether every endpoint stays silent for a few round trips after `start`.
+    package func fallsSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
+        await withTaskGroup(of: Bool.self) { [pool] group in
+            for endpoint in endpoints {
+                group.addTask { await pool.fallsSilent(endpoint.upstream, since: start, within: limit) }
+            }
+            defer { group.cancelAll() }
+            return await group.allSatisfy { $0 }
+        }
     }
 
     /// Returns the remaining backoff for a kind of request if it applies to both anonymous requests and the

@@ -36,5 +36,7 @@ package enum PeerSurvey: Sendable, Equatable {
     case thorough
     /// The node has an answer that it can serve instead.
     case quick
+    /// The upstream has answered, and only an import at a trusted peer can outrank that.
+    case trusted
     case only(PeerName)
 }

@@ -26,6 +26,9 @@ package protocol PeerClient: Sendable {
     /// Tells the neighbors that have an answer for a name what this node's upstream has just answered.
     func announce(_ answer: AnswerID, for name: ReferenceName, orNotFound missing: ReferenceName?) async
 
+    /// Tells the neighbors that an upstream has stopped responding.
+    func announceSilence(of upstream: String) async
+
     /// Returns whether this node trusts a peer's statement on its own.
     func trusts(_ peer: PeerName) -> Bool
 
@@ -83,6 +86,7 @@ extension PeerClient {
     package func announce(_ answer: AnswerID, for name: ReferenceName, orNotFound missing: ReferenceName?)
         async
     {}
+    package func announceSilence(of upstream: String) async {}
     package func trusts(_ peer: PeerName) -> Bool { false }
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> { [] }
     package func partials(of ask: ContentRequest) async -> [PartialTransfer] { [] }

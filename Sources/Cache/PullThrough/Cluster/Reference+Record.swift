@@ -19,6 +19,11 @@ extension Reference {
     /// Whether the next request must ask the upstream, however young the reference is.
     package var needsRevalidation: Bool { isFromPeers || validator?.utf8.last == Self.outdatedMark }
 
+    /// Whether an operator has imported the name, on this node or on a peer that it trusts.
+    package var isImported: Bool {
+        origin == .imported || isFromPeers && record?.observation.isImported == true
+    }
+
     var record: NameRecord? {
         get {
             guard let text = validator?.utf8, let start = text.firstIndex(of: Self.separator) else {

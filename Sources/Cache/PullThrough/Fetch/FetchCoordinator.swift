@@ -24,6 +24,9 @@ public final class FetchCoordinator: Sendable {
     /// The number of transfers from peers that a server might outpace.
     let challenges = Atomic(0)
     package let copyHints = CopyHints()
+    package let outages = ZoneOutages()
+    /// When each recently pushed tag passed through this node on its way to the registry.
+    let passedPushes = Mutex(ExpiringCache<ReferenceName, ContinuousClock.Instant>(limit: 1024))
     let wrongAnswers = BadSourceCache()
     let suspectParts = SuspectParts()
     let repeatedPulls = RepeatedPulls()

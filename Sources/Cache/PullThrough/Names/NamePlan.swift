@@ -11,6 +11,16 @@ package struct NamePlan: Sendable, Equatable {
         case limited(freshFor: Duration)
     }
 
+    /// Which requests need a response that upstream gave after they arrived.
+    package enum Revalidation: Sendable, Equatable {
+        /// None. A response is reused for its lifetime.
+        case whenExpired
+        /// All, as long as upstream responds promptly.
+        case everyRequest
+        /// All, even if upstream is slow.
+        case strict
+    }
+
     /// The state of a cached entry that the client is allowed to read.
     package struct Cached: Sendable, Equatable {
         /// The time since upstream last confirmed the entry.
@@ -18,8 +28,11 @@ package struct NamePlan: Sendable, Equatable {
         package var lifetime: Lifetime
         /// Whether the entry came from peers, or a neighbor has reported a later response.
         package var needsRevalidation = false
-        /// Whether the entry was imported from files, regardless of what upstream has.
+        /// Whether the entry was imported from files, here or on a peer, regardless of what upstream has.
         package var isImported = false
+        /// Whether this node has the entry only from its peers.
+        package var isSecondHand = false
+        package var isPublic = false
 
         package init(
             age: Duration, lifetime: Lifetime, needsRevalidation: Bool = false, isImported: Bool = false
@@ -75,6 +88,10 @@ package struct NamePlan: Sendable, Equatable {
         case missing
         /// The identity used for the request has no access to the resource.
         case refused
+        /// Upstream refuses all anonymous requests, which says nothing about content that was public.
+        case refusedToEverybody
+        /// A parent denies the request.
+        case denied
         /// The failure implies nothing: upstream is unreachable, busy, broken or slow.
         case none
     }
@@ -83,6 +100,10 @@ package struct NamePlan: Sendable, Equatable {
     package enum FallbackSource: Sendable, Equatable {
         /// A trusted statement of a peer, if it is newer than the node's own answer.
         case statement
+        /// Like `statement`, for public content only.
+        case publicStatement
+        /// The latest import that the node or a trusted peer has.
+        case imported
         /// The cached entry, or content synthesized from other cached content.
         case cached
         /// Upstream's last "not found" response.
@@ -93,10 +114,22 @@ package struct NamePlan: Sendable, Equatable {
     /// - Parameter asNode: whether upstream refused the node's own credentials, while the node's access rules
     ///   admit the client.
     package func fallbackSources(after verdict: Verdict, asNode: Bool) -> [FallbackSource] {
+        let isOwnImport = cached.map { $0.isImported && !$0.isSecondHand } ?? false
+        let isPublic = cached?.isPublic == true
+        let ifAdmitted: [FallbackSource] = cached != nil && asNode ? [.cached] : []
         switch verdict {
-        case .missing: cached?.isImported == true ? [.cached] : []
-        case .refused: cached != nil && asNode ? [.cached] : []
-        case .none: cached?.isImported == true ? [.cached] : [.statement, .cached, .refusal]
+        case .missing: return isOwnImport ? [.cached] : [.imported]
+        case .denied: return ifAdmitted
+        case .refused:
+            // The refusal may have ended the client's access to private content.
+            guard cached == nil || isPublic || asNode else { return [] }
+            return isOwnImport ? [.cached] : [.imported] + ifAdmitted
+        case .refusedToEverybody:
+            guard cached == nil || isPublic, !isOwnImport else {
+                return fallbackSources(after: .refused, asNode: asNode)
+            }
+            return [.publicStatement, .imported, .cached]
+        case .none: return isOwnImport ? [.cached] : [.statement, .cached, .refusal]
         }
     }
 }

@@ -33,6 +33,8 @@ package final class NamePuller: Sendable {
     private struct Query: Hashable {
         let name: ReferenceName
         let requester: UpstreamIdentity
+        /// The value of `UpstreamWaits.generation`, or nil while upstream is silent.
+        let generation: Int?
     }
 
     private struct Reply: Sendable {
@@ -40,19 +42,16 @@ package final class NamePuller: Sendable {
         let requester: UpstreamIdentity
     }
 
-    private static let slowFor = Duration.seconds(30)
-    /// Replaces `Settings.timeout` for resources that are always revalidated, as long as upstream answers probes.
+    /// Replaces `Settings.timeout` for `Revalidation.strict`, as long as upstream answers probes.
     private static let extendedTimeout = Duration.seconds(15)
 
-    private let coordinator: FetchCoordinator
+    let coordinator: FetchCoordinator
     private let settings: Settings
-    private let logger: Logger
+    let logger: Logger
     private let misses: ScopedNegativeCache
-    private let refusals: PersistentNegativeCache
+    let refusals: PersistentNegativeCache
     private let questions = SingleFlight<Query, Result<NamedContent, FetchFailure>>()
-    /// For each upstream, the names that timed out, and the time until which clients do not wait for them
-    /// again. Once several names have timed out, clients do not wait for that upstream at all.
-    private let slow = Mutex<[String: (names: Set<ReferenceName>, until: ContinuousClock.Instant)]>([:])
+    private let waits = UpstreamWaits()
 
     package init(_ settings: Settings, coordinator: FetchCoordinator, logger: Logger) {
         (self.settings, self.coordinator, self.logger) = (settings, coordinator, logger)
@@ -76,44 +75,52 @@ package final class NamePuller: Sendable {
             misses.forget(resource.name)
             plan.cached?.expire()
         }
-        let isSlow = isSlow(resource) || cached != nil && resource.isSilent && !resource.isUnreachable
+        let isSlow = isSlow(resource) || cached != nil && resource.isSilent
         let step = plan.step(mayAsk: mayAsk, isSlow: isSlow)
         if step == .ask {
-            var suspected: UntrustedHolders?
-            if cached == nil, resource.isLongUnreachable || resource.isSilent,
-                let answer = await substitute(
-                    for: resource, nil, plan, .none,
-                    "\(Upstream.displayName(resource.upstream)) is unreachable", &suspected)
-            {
-                RequestChain.detached { await self.ask(resource) }
-                return answer
-            }
-            guard cached == nil else {
-                return await answer(resource, cached, plan, await askSoon(resource, isRefresh: isRefresh))
-            }
-            let asked = OneShot<Reply>()
-            RequestChain.detached { asked.fulfil(await self.ask(resource, isRefresh: isRefresh)) }
-            if await isSilent(resource, asked),
-                let answer = await substitute(
-                    for: resource, nil, plan, .none,
-                    "\(Upstream.displayName(resource.upstream)) is not responding", &suspected)
-            {
-                return answer
-            }
-            let reply = try? await asked.value()
-            return await answer(
-                resource, nil, plan, reply ?? Reply(result: .failure(.cancelled), requester: .anonymous))
+            guard cached != nil else { return await answerUncached(resource, plan, isRefresh: isRefresh) }
+            return await answer(resource, cached, plan, await askSoon(resource, isRefresh: isRefresh))
         }
-        if step == .serveAndAsk { RequestChain.detached { await self.ask(resource) } }
+        if step == .serveAndAsk { askInBackground(resource) }
         guard let cached else { return .failed(.notCached) }
         if plan.cached?.isFresh == true { return .found(cached, stale: nil) }
         guard isSlow || resource.isUnreachable else { return stale(cached, outage: nil) }
         let outage = "\(Upstream.displayName(resource.upstream)) \(isSlow ? "timed out" : "failed") recently"
         var suspected: UntrustedHolders?
-        if mayAsk, let answer = await substitute(for: resource, cached, plan, .none, outage, &suspected) {
+        let sources = mayAsk ? plan.fallbackSources(after: .none, asNode: true) : []
+        if let answer = await substitute(for: resource, cached, from: sources, outage, &suspected) {
             return answer
         }
         return stale(await resource.completed(cached) ?? cached, outage: outage)
+    }
+
+    /// Waits for upstream, unless it is down or slow and the peers or other cached content have an answer.
+    private func answerUncached(_ resource: some NamedResource, _ plan: NamePlan, isRefresh: Bool) async
+        -> NamedResult
+    {
+        let upstream = Upstream.displayName(resource.upstream)
+        // A tag may have been pushed since a peer last missed it, so only upstream's failure justifies "not found".
+        let sources =
+            resource.takesStatementsWhenSlow ? [.statement] : plan.fallbackSources(after: .none, asNode: true)
+        var suspected: UntrustedHolders?
+        if resource.isLongUnreachable || resource.isSilent,
+            let answer = await substitute(
+                for: resource, nil, from: sources, "\(upstream) is unreachable", &suspected)
+        {
+            askInBackground(resource)
+            return answer
+        }
+        let asked = OneShot<Reply>()
+        RequestChain.detached { asked.fulfil(await self.ask(resource, isRefresh: isRefresh)) }
+        if await isOverdue(resource, asked),
+            let answer = await substitute(
+                for: resource, nil, from: sources, "\(upstream) is not responding", &suspected)
+        {
+            return answer
+        }
+        let reply = try? await asked.value()
+        return await answer(
+            resource, nil, plan, reply ?? Reply(result: .failure(.cancelled), requester: .anonymous))
     }
 
     /// Returns upstream's result, or a fallback if upstream failed.
@@ -131,9 +138,21 @@ package final class NamePuller: Sendable {
         var suspected: UntrustedHolders?
         // The site's nodes decide what a client node may serve.
         if case .upstream(.refused(let refusal)) = failure, refusal.isDenialBySite { return .failed(failure) }
-        if let answer = await substitute(
-            for: resource, cached, plan, verdict, "\(failure)", asNode: reply.requester == .node, &suspected)
-        {
+        var sources = plan.fallbackSources(after: verdict, asNode: reply.requester == .node)
+        if verdict == .refused {
+            // Some registries refuse the names that they do not know, which is no sign of an incident.
+            if cached == nil {
+                if let answer = await substitute(for: resource, nil, from: sources, "\(failure)", &suspected)
+                {
+                    return answer
+                }
+                sources = []
+            }
+            if await resource.refusesEverybody(whileCached: cached?.reference) {
+                sources = plan.fallbackSources(after: .refusedToEverybody, asNode: reply.requester == .node)
+            }
+        }
+        if let answer = await substitute(for: resource, cached, from: sources, "\(failure)", &suspected) {
             guard case .found(let content, var stale) = answer, case .upstream(let reason) = failure else {
                 return answer
             }
@@ -155,83 +174,18 @@ package final class NamePuller: Sendable {
         return .failed(failure)
     }
 
-    /// Returns a fallback for upstream's response, or nil if there is none.
-    /// - Parameter suspected: set to the peers whose statements were not trusted.
-    private func substitute(
-        for resource: some NamedResource, _ cached: NamedContent?, _ plan: NamePlan,
-        _ verdict: NamePlan.Verdict, _ outage: String, asNode: Bool = true,
-        _ suspected: inout UntrustedHolders?
-    ) async -> NamedResult? {
-        var cached = cached
-        for resort in plan.fallbackSources(after: verdict, asNode: asNode) {
-            switch resort {
-            case .statement:
-                guard let resolver = NameResolver(resource, in: coordinator) else { continue }
-                switch await resolver.resolve() {
-                case .found(let content, let isStored):
-                    if isStored { resource.stored(content, as: nil) }
-                    return stale(await resource.completed(content) ?? content, outage: outage)
-                case .notFound(let refusal, _):
-                    if let content = await resource.completed(nil) { return stale(content, outage: outage) }
-                    return notFound(refusal, resource, outage)
-                case .untrusted(let holders):
-                    if cached == nil, let content = await ActiveLeases.during({ await shared(resource) }) {
-                        return stale(await resource.completed(content) ?? content, outage: outage)
-                    }
-                    suspected = holders
-                case .unchanged: cached = await current(cached, of: resource)
-                }
-            case .cached:
-                if let content = await resource.completed(cached) { return stale(content, outage: outage) }
-            case .refusal:
-                var refusal: UpstreamErrorResponse?
-                if resource.keepsRefusals {
-                    refusal = await refusals.last(of: resource.name, isPrivate: resource.isPrivate)
-                }
-                if refusal == nil { refusal = await resource.inferredNotFound() }
-                if let refusal { return notFound(refusal, resource, outage) }
-            }
-        }
-        return nil
-    }
-
-    /// Returns the node's content for a name after the peers were asked, during which another request or a copy
-    /// may have replaced `cached`. Returns nil if the node's answer is "not found".
-    private func current(_ cached: NamedContent?, of resource: some NamedResource) async -> NamedContent? {
-        guard resource.isMutable, let own = try? await coordinator.ownAnswer(for: resource.name) else {
-            return cached
-        }
-        if own.isNotFound { return nil }
-        // The client is known to have access to the visibility of `cached`.
-        guard own.reference.digest != cached?.reference.digest,
-            let content = await coordinator.content(resource.name),
-            content.reference.access == .public || cached?.reference.access == .private
-        else { return cached }
-        return content
-    }
-
-    private func notFound(_ refusal: UpstreamErrorResponse, _ resource: some NamedResource, _ outage: String)
-        -> NamedResult
-    {
-        logger.notice("serving a cached not-found response for \(resource.name): \(outage)")
-        return .failed(.upstream(.refused(refusal)), isKept: true)
-    }
-
     private func plan(_ resource: some NamedResource, _ cached: NamedContent?) -> NamePlan {
         NamePlan(
             cached: cached.map { cached in
-                NamePlan.Cached(
+                var entry = NamePlan.Cached(
                     age: coordinator.age(of: cached.reference),
                     lifetime: resource.lifetime(of: cached.reference),
                     needsRevalidation: cached.reference.needsRevalidation,
-                    isImported: cached.reference.origin == .imported)
+                    isImported: cached.reference.isImported)
+                entry.isSecondHand = cached.reference.isFromPeers
+                entry.isPublic = cached.reference.access == .public
+                return entry
             })
-    }
-
-    private func stale(_ content: NamedContent, outage: String?) -> NamedResult {
-        coordinator.metrics.stale.add()
-        if let outage { logger.notice("serving stale \(content.reference.name): \(outage)") }
-        return .found(content, stale: Staleness(age: coordinator.age(of: content.reference), outage: outage))
     }
 
     // MARK: upstream requests
@@ -239,28 +193,40 @@ package final class NamePuller: Sendable {
     /// Returns whether a request to upstream would probably be slow. A recently cached "not found" is
     /// available at once.
     private func isSlow(_ resource: some NamedResource) -> Bool {
-        let upstream = resource.upstream
-        let isSlow = slow.withLock { slow in
-            guard let known = slow[upstream], known.until > .now else { return false }
-            return known.names.count > 1 || known.names.contains(resource.name)
-        }
-        return isSlow && !misses.contains(resource.name)
+        waits.isSlow(resource.name, at: resource.upstream) && !misses.contains(resource.name)
     }
 
-    /// Returns whether upstream is completely unresponsive while `asked`, a request with no cached fallback,
-    /// is pending.
-    private func isSilent(_ resource: some NamedResource, _ asked: OneShot<Reply>) async -> Bool {
+    /// Returns whether upstream is completely unresponsive while a request that was sent at `start` is pending, and
+    /// tells the neighbors if it is.
+    private func fallsSilent(_ resource: some NamedResource, since start: ContinuousClock.Instant) async
+        -> Bool
+    {
+        let wasSilent = resource.isSilent
+        // The verdict must come before the client's timeout, which would leave the outage unknown.
+        guard await resource.isSilent(since: start, within: settings.timeout * 0.9) else { return false }
+        guard resource.isSilent else { return true }
+        waits.fellSilent(resource.upstream)
+        if !wasSilent { coordinator.outages.announce(resource.upstream, to: coordinator.peers) }
+        return true
+    }
+
+    /// Returns whether to look for a substitute while `asked`, a request with no cached fallback, is pending.
+    private func isOverdue(_ resource: some NamedResource, _ asked: OneShot<Reply>) async -> Bool {
         let start = ContinuousClock.now
         // Most responses arrive long before an upstream counts as silent, and need no tasks to watch them.
         if (try? await asked.value(within: .milliseconds(500))) != nil { return false }
-        let isSilent = OneShot<Bool>()
-        let waiting = Task { if (try? await asked.value()) != nil { isSilent.fulfil(false) } }
-        let watching = Task { isSilent.fulfil(await resource.isSilent(since: start)) }
+        let isOverdue = OneShot<Bool>()
+        let waiting = Task { if (try? await asked.value()) != nil { isOverdue.fulfil(false) } }
+        let watching = Task { [timeout = settings.timeout] in
+            let isSilent = await fallsSilent(resource, since: start)
+            if !isSilent, resource.takesStatementsWhenSlow { try? await Task.sleep(until: start + timeout) }
+            isOverdue.fulfil(isSilent || resource.takesStatementsWhenSlow)
+        }
         defer {
             waiting.cancel()
             watching.cancel()
         }
-        return (try? await isSilent.value()) ?? false
+        return (try? await isOverdue.value()) ?? false
     }
 
     /// Returns upstream's reply if it arrives within the timeout. A later reply is cached for the next
@@ -270,37 +236,36 @@ package final class NamePuller: Sendable {
         let reply = OneShot<Reply?>()
         RequestChain.detached { reply.fulfil(await self.ask(resource, isRefresh: isRefresh)) }
         let (upstream, start) = (resource.upstream, ContinuousClock.now)
-        let watching = Task { if await resource.isSilent(since: start) { reply.fulfil(nil) } }
+        let watching = Task { if await fallsSilent(resource, since: start) { reply.fulfil(nil) } }
         defer { watching.cancel() }
-        let timeout = resource.isAlwaysRevalidated ? Self.extendedTimeout : settings.timeout
+        let isStrict = resource.revalidation == .strict
+        var waited = isStrict ? Self.extendedTimeout : settings.timeout
         do {
-            if let said = try await reply.value(within: timeout) {
-                slow.withLock { $0[upstream] = nil }
+            if let said = try await reply.value(within: waited) {
+                waits.answered(upstream)
                 return said
             }
-            // The circuit breaker shortens later waits, and notices the end of the outage sooner than `slow`.
-            if resource.isAlwaysRevalidated {
-                let outage = UpstreamFailure.timeout(
-                    upstream: upstream, phase: .waiting, after: settings.timeout)
-                return Reply(result: .failure(.upstream(outage)), requester: .anonymous)
-            }
+            waited = .now - start
+            // Probes shorten later waits, and notice the end of the outage sooner than `waits`.
+            if !isStrict, !resource.isSilent { waits.timedOut(resource.name, at: upstream) }
         } catch {
             guard !Task.isCancelled else { return Reply(result: .failure(.cancelled), requester: .anonymous) }
+            waits.timedOut(resource.name, at: upstream)
         }
-        slow.withLock { slow in
-            var names = slow[upstream].flatMap { $0.until > .now ? $0.names : nil } ?? []
-            if names.count < 2 { names.insert(resource.name) }
-            slow[upstream] = (names, .now + Self.slowFor)
-        }
-        let late = UpstreamFailure.timeout(upstream: upstream, phase: .waiting, after: timeout)
+        let late = UpstreamFailure.timeout(upstream: upstream, phase: .waiting, after: waited)
         return Reply(result: .failure(.upstream(late)), requester: .anonymous)
+    }
+
+    private func askInBackground(_ resource: some NamedResource) {
+        RequestChain.detached { await self.ask(resource) }
     }
 
     @discardableResult
     private func ask(_ resource: some NamedResource, isRefresh: Bool = false) async -> Reply {
         var requester = await resource.requester()
         while true {
-            let question = Query(name: resource.name, requester: requester)
+            let generation = resource.isSilent ? nil : waits.generation(of: resource.upstream)
+            let question = Query(name: resource.name, requester: requester, generation: generation)
             let result: Result<NamedContent, FetchFailure>
             do {
                 let fetch = RequestChain.carrying { [requester] in
@@ -309,7 +274,7 @@ package final class NamePuller: Sendable {
                     }
                 }
                 var (answer, joined) = try await questions.run(question, fetch)
-                if joined, resource.isAlwaysRevalidated {
+                if joined, resource.revalidation != .whenExpired {
                     // The shared request may predate a push that this client has seen; the next one cannot.
                     switch answer {
                     case .failure(let failure) where resource.verdict(of: failure) != .missing: break
@@ -319,6 +284,9 @@ package final class NamePuller: Sendable {
                 result = joined ? answer.map(\.joined) : answer
             } catch {
                 return Reply(result: .failure(.cancelled), requester: requester)
+            }
+            if case .success = result, resource.revalidation == .everyRequest {
+                waits.answered(resource.upstream)
             }
             guard case .failure(let failure) = result,
                 let other = resource.requester(after: failure, to: requester)
@@ -338,7 +306,9 @@ package final class NamePuller: Sendable {
             return .success(cached)
         }
         // While upstream is unreachable, cached content takes precedence over its last "not found".
-        if !resource.isAlwaysRevalidated, cached == nil || !resource.isUnreachable {
+        if resource.revalidation == .whenExpired, cached == nil || !resource.isUnreachable,
+            coordinator.lastPassedPush(of: resource.name) == nil
+        {
             do throws(FetchFailure) { try misses.check(resource.name, as: requester) } catch {
                 return .failure(error)
             }
@@ -347,11 +317,15 @@ package final class NamePuller: Sendable {
         do throws(FetchFailure) {
             let content = try await resource.fetch(as: requester, over: cached)
             misses.forget(resource.name)
+            if await isOvertaken(resource, over: cached, since: start) { return .success(content) }
             let isStored = await record(AnswerID(content.reference.digest), of: resource, since: start) {
                 record in
                 let isStored = await coordinator.keep(content.recorded(record, under: resource.name))
                 if resource.keepsRefusals { await refusals.forget(resource.name) }
                 return isStored
+            }
+            if let pushed = coordinator.lastPassedPush(of: resource.name), pushed > start {
+                await coordinator.expire(resource.name, unless: nil)
             }
             if isStored { resource.stored(content, as: requester) }
             return .success(content)
@@ -362,7 +336,7 @@ package final class NamePuller: Sendable {
                 // A client's own credentials may grant less access than those of others.
                 let isClients = if case .client = requester { true } else { false }
                 let mayBeHidden = requester != .node && cached?.reference.access == .private
-                if resource.keepsRefusals, !isClients, !mayBeHidden {
+                if resource.keepsRefusals, !isClients, !mayBeHidden, cached?.reference.isImported != true {
                     _ = await record(.notFound, of: resource, since: start) { record in
                         await refusals.keep(
                             refusal, of: resource.name, isPrivate: resource.isPrivate, record: record)
@@ -374,6 +348,16 @@ package final class NamePuller: Sendable {
         }
     }
 
+    /// Returns whether a request that was sent into an outage has returned after a later one has moved the name.
+    private func isOvertaken(
+        _ resource: some NamedResource, over cached: NamedContent?, since start: ContinuousClock.Instant
+    ) async -> Bool {
+        guard resource.isMutable, .now - start > .seconds(1),
+            let current = try? await coordinator.store.peekReference(resource.name)
+        else { return false }
+        return !current.isFromPeers && current.digest != cached?.reference.digest
+    }
+
     /// Stores upstream's response through `write`, with a record if the name is mutable.
     private func record(
         _ answer: AnswerID, of resource: some NamedResource, since start: ContinuousClock.Instant,
@@ -381,32 +365,6 @@ package final class NamePuller: Sendable {
     ) async -> Bool {
         guard resource.isMutable else { return await write(nil) }
         return await coordinator.recordUpstream(answer, for: resource.name, since: start, write: write)
-    }
-
-    /// Returns the entries that several peers' lists have in common. The lists were fetched at different
-    /// times, so no two need be equal. The result may change soon and is not cached.
-    private func shared(_ resource: some NamedResource) async -> NamedContent? {
-        guard let sharing = resource.sharing, let limit = resource.statedLimit, let peers = coordinator.peers
-        else { return nil }
-        var lists: [PeerFile] = []
-        var oldest: Reference?
-        for statement in await peers.statements(of: resource.name).prefix(8) {
-            let said = statement.reference
-            let ask = ContentRequest(.blob(said.digest), under: resource.link(to: said.digest))
-            guard let signer = statement.signers.first,
-                let file = await peers.whole(ask, limit: Int(limit), at: signer),
-                Digest(said.digest.algorithm, of: file.bytes) == said.digest
-            else { continue }
-            lists.append(file)
-            var next = oldest.map { $0.checked < said.checked ? $0 : said } ?? said
-            if said.access == .private || oldest?.access == .private { next.access = .private }
-            oldest = next
-        }
-        guard let first = lists.first, let oldest, let bytes = sharing(lists.map(\.bytes)) else { return nil }
-        let file = PeerFile(bytes: bytes, metadata: first.metadata, peer: first.peer)
-        guard var content = await resource.content(of: oldest, file) else { return nil }
-        (content.reference.learned, content.reference.checked) = (oldest.learned, oldest.checked)
-        return content
     }
 }
 

@@ -34,7 +34,8 @@ struct NameResolver: Sendable {
     private var missing: ReferenceName? { subject.keepsRefusals ? NegativeEntryNames.entry(for: name) : nil }
 
     /// Replaces the node's answer by the newest trusted one.
-    func resolve() async -> Resolution {
+    /// - Parameter onlyPublic: whether to ignore private answers, and to keep the node's own if it is private.
+    func resolve(onlyPublic: Bool = false) async -> Resolution {
         let stored: OwnAnswer?
         do {
             stored = try await coordinator.ownAnswer(for: name)
@@ -43,7 +44,15 @@ struct NameResolver: Sendable {
             return .unchanged(because: .failed("cannot read \(name): \(error)"))
         }
         let survey = source.map(PeerSurvey.only) ?? (stored == nil ? .thorough : .quick)
-        let (own, answers) = relevant(stored, await peers.answers(about: name, orNotFound: missing, survey))
+        var stated = await peers.answers(about: name, orNotFound: missing, survey)
+        if onlyPublic {
+            if stored?.reference.access == .private { return .unchanged(because: .ownIsNewer) }
+            stated.removeAll { $0.statement.reference.access == .private }
+        }
+        if let imported = await takeImport(among: stated, over: stored, outranking: stored) {
+            return imported
+        }
+        let (own, answers) = relevant(stored, stated)
         var (rest, reason) = (answers, NameAdoption?.none)
         var incomplete: (verdict: PeerVerdict, file: PeerFile)?
         while let verdict = PeerVerdict(rest, over: own?.record, at: coordinator.clockReading) {
@@ -78,6 +87,49 @@ struct NameResolver: Sendable {
         return .unchanged(because: explain(own, answers))
     }
 
+    /// Replaces the node's answer by a trusted peer's import, for a name that the upstream lacks or withholds.
+    /// Returns nil if there is no such import.
+    func resolveImport() async -> Resolution? {
+        let stored: OwnAnswer?
+        do {
+            stored = try await coordinator.ownAnswer(for: name)
+            if try await isFixed(stored) { return nil }
+        } catch {
+            coordinator.logCacheFailure(name, because: error)
+            return nil
+        }
+        // What the upstream answered earlier no longer counts.
+        let imports = await peers.answers(about: name, orNotFound: nil, .trusted).filter(
+            \.statement.observation.isImported)
+        return await takeImport(
+            among: imports, over: stored, outranking: stored?.reference.isImported == true ? stored : nil)
+    }
+
+    /// - Parameter rival: the node's answer, unless any import outranks it.
+    private func takeImport(among answers: [PeerAnswer], over own: OwnAnswer?, outranking rival: OwnAnswer?)
+        async -> Resolution?
+    {
+        guard subject.isImportable,
+            let verdict = PeerVerdict(importAmong: answers, over: rival?.record, at: coordinator.clockReading)
+        else { return nil }
+        if let own, own.id == verdict.answer {
+            // A copy keeps its place unless it lacks the mark of an import, or the import has been made public.
+            let isMadePublic =
+                own.reference.access == .private && verdict.statement.reference.access == .public
+            let isCurrent =
+                own.reference.isImported ? !isMadePublic : rival != nil && !own.reference.isFromPeers
+            if isCurrent { return .unchanged(because: .alreadySame) }
+        }
+        let current = own.flatMap { $0.isNotFound ? nil : $0.reference.digest }
+        guard let file = await body(of: verdict) else { return nil }
+        if let current, rival != nil, current != verdict.digest,
+            await !subject.isUsable(verdict.digest, statedBy: file.peer, insteadOf: current)
+        {
+            return nil
+        }
+        return await take(verdict, file, over: own)
+    }
+
     /// Returns the newest trusted content that is usable, without storing it.
     func usableContent(otherThan own: Digest) async -> NamedContent? {
         var rest = await peers.answers(about: name, orNotFound: nil, .quick).filter {
@@ -108,8 +160,8 @@ struct NameResolver: Sendable {
             trusted.map { content[$0.supporters[0]].statement.reference }
             + [own].compactMap { $0?.isNotFound == false ? $0?.reference : nil }
         let isPrivate = subject.isPrivate || known.contains { $0.access == .private }
-        let survives =
-            !known.isEmpty && (!subject.isMutable || coordinator.store.tagsInUse.contains(name.text))
+        let isKept = own?.reference.isImported == true || coordinator.store.tagsInUse.contains(name.text)
+        let survives = !known.isEmpty && (!subject.isMutable || isKept)
         // A public response comes from an upstream or an identity that does not know the private content.
         func counts(_ notFound: Reference) -> Bool {
             !survives && (notFound.access == .private || !isPrivate)

@@ -12,14 +12,17 @@ package protocol NamedResource: StatedName {
     /// Whether upstream has been down for so long that clients with a fallback do not wait for it.
     var isLongUnreachable: Bool { get }
 
-    /// Whether upstream is completely unresponsive at present.
+    /// Whether upstream is known to be completely unresponsive at present, so that waiting for it is pointless.
     var isSilent: Bool { get }
 
     /// Determines whether upstream is unresponsive, for a pending request that was sent at `start`.
-    func isSilent(since start: ContinuousClock.Instant) async -> Bool
+    /// - Parameter limit: how long the client waits at most.
+    func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool
 
-    /// Whether every request needs a response that upstream gave after the request arrived, even if that is slow.
-    var isAlwaysRevalidated: Bool { get }
+    var revalidation: NamePlan.Revalidation { get }
+
+    /// Whether a peer's content is served in place of uncached content when upstream is merely slow.
+    var takesStatementsWhenSlow: Bool { get }
 
     /// Returns how long a cached entry stays valid.
     func lifetime(of cached: Reference) -> NamePlan.Lifetime
@@ -38,6 +41,10 @@ package protocol NamedResource: StatedName {
 
     /// Returns what an upstream failure implies about the resource.
     func verdict(of failure: FetchFailure) -> NamePlan.Verdict
+
+    /// Returns whether upstream, which has just refused a request, refuses all anonymous requests, although it has
+    /// served this resource or related ones to everybody.
+    func refusesEverybody(whileCached cached: Reference?) async -> Bool
 
     /// Called after fetched or revalidated content has been stored.
     /// - Parameter requester: the identity that upstream served; nil if the content came from peers'
@@ -67,9 +74,13 @@ package protocol NamedResource: StatedName {
 
 extension NamedResource {
     package var isLongUnreachable: Bool { false }
-    package var isAlwaysRevalidated: Bool { false }
+    package var revalidation: NamePlan.Revalidation { .whenExpired }
+    package var takesStatementsWhenSlow: Bool { false }
     package var isSilent: Bool { false }
-    package func isSilent(since start: ContinuousClock.Instant) async -> Bool { false }
+    package func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
+        false
+    }
+    package func refusesEverybody(whileCached cached: Reference?) async -> Bool { false }
     package func inferredNotFound() async -> UpstreamErrorResponse? { nil }
     package func requester(after failure: FetchFailure, to requester: UpstreamIdentity) -> UpstreamIdentity? {
         nil

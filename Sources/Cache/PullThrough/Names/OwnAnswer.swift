@@ -1,6 +1,7 @@
 import ChunkStore
 import PeerExchange
 import Support
+import Synchronization
 
 /// A node's stored answer for a name: its content or its "not found" entry.
 struct OwnAnswer: Sendable, Equatable {
@@ -37,7 +38,7 @@ extension FetchCoordinator {
         guard let missing, missing.record.observation.replaced.contains(found.id),
             // An upstream may hide private content from an anonymous request.
             missing.reference.access == .private || reference.access == .public,
-            !isAuthoritative(reference), !store.tagsInUse.contains(name.text)
+            !isAuthoritative(reference), !reference.isImported, !store.tagsInUse.contains(name.text)
         else { return found }
         return missing
     }
@@ -79,12 +80,48 @@ extension FetchCoordinator {
         }
     }
 
+    /// Ends the freshness of a tag whose push or deletion this node has passed on to the registry without storing it.
+    /// - Parameter digest: the tag's new target, if it is known.
+    package func notePassedPush(of name: ReferenceName, to digest: Digest?) async {
+        passedPushes.withLock { $0.set(.now, for: name, until: .now + .seconds(3600)) }
+        await expire(name, unless: digest)
+        if let digest, let peers {
+            Task {
+                await peers.announce(
+                    AnswerID(digest), for: name, orNotFound: NegativeEntryNames.entry(for: name))
+            }
+        }
+    }
+
+    /// Makes the next request revalidate a name, unless it points to `digest`.
+    func expire(_ name: ReferenceName, unless digest: Digest?) async {
+        await answerLock(for: name).locked {
+            do {
+                guard let reference = try await store.peekReference(name), reference.digest != digest,
+                    try await !store.isPinned(name), !store.isHosted(reference.digest)
+                else { return }
+                var own = OwnAnswer(reference: reference, isNotFound: false)
+                var record = own.record
+                record.note(later: digest.map { AnswerID($0) } ?? .notFound)
+                own.reference.record = record
+                try await store.setReference(own.reference)
+            } catch {
+                logCacheFailure(name, because: error)
+            }
+        }
+    }
+
+    /// Returns when a push of the name last passed through this node, if that was recently.
+    func lastPassedPush(of name: ReferenceName) -> ContinuousClock.Instant? {
+        passedPushes.withLock { $0.value(for: name, now: .now) }
+    }
+
     /// Notes that a trusted neighbor's upstream has just given `answer`. If this node has another one, its next
     /// request revalidates it.
     func note(later answer: AnswerID, for name: ReferenceName) async throws {
         try await answerLock(for: name).locked {
             guard var own = try await ownAnswer(for: name), !isAuthoritative(own.reference),
-                try await !store.isPinned(name)
+                answer != .notFound || !own.reference.isImported, try await !store.isPinned(name)
             else { return }
             var record = own.record
             record.note(later: answer)

@@ -19,6 +19,19 @@ struct PeerVerdict: Sendable {
             let verdict = StatementRules.verdict(
                 answers.map { $0.forRules(at: now) }, over: own?.observation(at: now), wall: now.wall)
         else { return nil }
+        self.init(verdict, answers, at: now)
+    }
+
+    /// Returns nil unless an import outranks `own` and the other answers.
+    init?(importAmong answers: [PeerAnswer], over own: NameRecord?, at now: ClockReading) {
+        guard
+            let verdict = StatementRules.imported(
+                answers.map { $0.forRules(at: now) }, over: own?.observation(at: now), wall: now.wall)
+        else { return nil }
+        self.init(verdict, answers, at: now)
+    }
+
+    private init?(_ verdict: StatementRules.Verdict, _ answers: [PeerAnswer], at now: ClockReading) {
         let first = answers[verdict.supporters[0]]
         // An `AnswerID` is only the beginning of a digest.
         supporters = verdict.supporters.map { answers[$0] }.filter {

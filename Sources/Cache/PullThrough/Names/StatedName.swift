@@ -14,6 +14,9 @@ package protocol StatedName: Sendable {
     /// Whether "not found" responses are persisted for use during an outage.
     var keepsRefusals: Bool { get }
 
+    /// Whether an operator can import the name, which then outranks the upstream's "not found" and its refusal.
+    var isImportable: Bool { get }
+
     /// Whether the name is private regardless of upstream's response.
     var isPrivate: Bool { get }
 
@@ -36,6 +39,7 @@ package protocol StatedName: Sendable {
 extension StatedName {
     package func isFixed(at own: Digest?) async throws -> Bool { false }
     package var keepsRefusals: Bool { false }
+    package var isImportable: Bool { false }
     package var isPrivate: Bool { false }
     package var statedLimit: Int64? { nil }
     package func link(to digest: Digest) -> ReferenceName { name }

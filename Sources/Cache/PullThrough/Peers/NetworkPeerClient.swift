@@ -70,6 +70,8 @@ package final class NetworkPeerClient: PeerClient {
         await exchange.announce(answer, for: name, orNotFound: missing)
     }
 
+    package func announceSilence(of upstream: String) async { await exchange.announceSilence(of: upstream) }
+
     package func trusts(_ peer: PeerName) -> Bool { peer.node.map(network.trustedMembers.contains) ?? false }
 
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> {

@@ -50,7 +50,7 @@ final class StatementExchange: Sendable {
         let isAnswered = calls.contains {
             trusted.contains($0.node) && $0.reply.current.flatMap(\.self) != nil
         }
-        if survey != .quick, !isAnswered {
+        if survey != .quick, survey != .trusted, !isAnswered {
             for call in calls where !call.isLate || holders.contains(call.node) {
                 _ = try? await call.reply.value()
             }
@@ -61,10 +61,19 @@ final class StatementExchange: Sendable {
     /// Tells the neighbors that have an answer for a name what this node's upstream has just answered.
     func announce(_ answer: AnswerID, for name: ReferenceName, orNotFound missing: ReferenceName?) async {
         let holders = await network.holders(ofAny: [name] + (missing.map { [$0] } ?? []))
-        let request = StatementRequest.notice(name, answer).encoded
+        // A neighbor that misses the notice serves its answer until that expires.
+        await send(.notice(name, answer), toNeighborsAmong: holders)
+    }
+
+    /// A neighbor that misses this notice finds the outage by itself.
+    func announceSilence(of upstream: String) async {
+        await send(.silence(upstream: upstream), toNeighborsAmong: network.gossip.nearest())
+    }
+
+    private func send(_ notice: StatementRequest, toNeighborsAmong nodes: [NodeID]) async {
+        let request = notice.encoded
         await withDiscardingTaskGroup { group in
-            for node in holders.filter({ !network.isInOtherZone($0) }).prefix(Self.neighborLimit) {
-                // A neighbor that misses the notice serves its answer until that expires.
+            for node in nodes.filter({ !network.isInOtherZone($0) }).prefix(Self.neighborLimit) {
                 group.addTask { [network] in
                     _ = await network.call(.statements, request, at: node, within: .small(Self.timeout))
                 }
@@ -79,7 +88,11 @@ final class StatementExchange: Sendable {
         if case .only(let peer) = survey { return members.filter { PeerName($0.node) == peer } }
         let neighbors = Set(members.lazy.filter { $0.zone == zone }.map(\.node))
         var (holders, nearest) = (holders, await network.gossip.nearest())
-        if survey == .quick {
+        if survey == .trusted {
+            let trusted = network.trustedMembers
+            holders.removeAll { !trusted.contains($0) }
+            nearest.removeAll { !trusted.contains($0) || !neighbors.contains($0) }
+        } else if survey == .quick {
             nearest.removeAll { !neighbors.contains($0) }
             if !holders.allSatisfy(neighbors.contains), !mayAskOutside(about: name) {
                 holders.removeAll { !neighbors.contains($0) }

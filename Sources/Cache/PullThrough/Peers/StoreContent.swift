@@ -17,6 +17,8 @@ package final class StoreContent: LocalContent {
 
     static let privacy =
         "the content is private, and the requesting node's certificate lacks the cluster role private"
+    private static let distrust = PeerReply.denied(
+        "notices are accepted only from trusted members of the zone")
 
     let store: ChunkStore
     private let coordinator: FetchCoordinator
@@ -195,9 +197,15 @@ package final class StoreContent: LocalContent {
                     .ok($0.encoded)
                 }
                     ?? .notCached
+            case .silence(let upstream):
+                guard isNeighbor, coordinator.peers?.trusts(PeerName(peer.id)) == true else {
+                    return Self.distrust
+                }
+                coordinator.outages.received(about: upstream)
+                return .ok([])
             case .notice(let name, let answer):
                 guard isNeighbor, coordinator.peers?.trusts(PeerName(peer.id)) == true else {
-                    return .denied("notices are accepted only from trusted members of the zone")
+                    return Self.distrust
                 }
                 if names.stated(name)?.kind(of: name) == .mutable {
                     try await coordinator.note(later: answer, for: name)
@@ -235,7 +243,20 @@ package final class StoreContent: LocalContent {
         guard let own, own.reference.verified != .unverified,
             own.reference.access == .public || peer.mayHavePrivate
         else { return nil }
-        return own.statement(at: coordinator.clockReading)
+        var statement = own.statement(at: coordinator.clockReading)
+        if try await isOperatorsImport(own.reference, sharing) { statement.observation.isImported = true }
+        return statement
+    }
+
+    /// Hosted tags and those of rollouts have the origin of an import too. Their copies must not outlive them.
+    private func isOperatorsImport(_ reference: Reference, _ sharing: any StatedNameSharing) async throws
+        -> Bool
+    {
+        guard reference.origin == .imported, !store.isHosted(reference.digest),
+            let subject = sharing.copy(of: reference.name, in: coordinator), subject.isImportable
+        else { return false }
+        guard try await store.isPinned(reference.name) else { return true }
+        return try await store.peekReference(subject.link(to: reference.digest))?.origin == .imported
     }
 
     // MARK: delta

@@ -31,6 +31,8 @@ package struct NameObservation: Hashable, Sendable {
     package var estimatedAge: Int64?
     /// Whether the source reported no more than `checked`, as release 0.5.0 does.
     package var isDatedOnly = false
+    /// Whether the answer comes from an operator's import, so that `checked` is the time of that import.
+    package var isImported = false
     /// The answers that preceded this one, latest first.
     package var replaced: [AnswerID] = []
     /// A different answer that a trusted neighbor is known to have received later.
@@ -64,6 +66,7 @@ package struct NameObservation: Hashable, Sendable {
         result.maximumAge = older(maximumAge, other.maximumAge)
         result.estimatedAge = older(estimatedAge, other.estimatedAge)
         result.isDatedOnly = isDatedOnly || other.isDatedOnly
+        result.isImported = isImported && other.isImported
         result.replaced = replaced.filter(other.replaced.contains)
         result.successor = successor == other.successor ? successor : nil
         return result
@@ -82,6 +85,7 @@ package struct NameObservation: Hashable, Sendable {
     init(from reader: inout WireReader) throws(WireError) {
         let flags = try reader.read(UInt8.self)
         isDatedOnly = flags & 1 != 0
+        isImported = flags & 16 != 0
         answer = AnswerID(rawValue: try reader.read())
         checked = try Self.readTime(from: &reader)
         minimumAge = try Self.readTime(from: &reader)
@@ -95,7 +99,7 @@ package struct NameObservation: Hashable, Sendable {
     }
 
     func write(to writer: inout WireWriter) {
-        let flags = [isDatedOnly, maximumAge != nil, estimatedAge != nil, successor != nil]
+        let flags = [isDatedOnly, maximumAge != nil, estimatedAge != nil, successor != nil, isImported]
         writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         writer.write(answer.rawValue)
         for case let time? in [checked, minimumAge, maximumAge, estimatedAge] {

@@ -64,6 +64,8 @@ package enum StatementRequest: Hashable, Sendable {
     case ask(ReferenceName)
     /// Reports that the sender's upstream has just given this answer.
     case notice(ReferenceName, AnswerID)
+    /// Reports that the registry or module proxy with this name has stopped responding to the sender.
+    case silence(upstream: String)
 
     /// Returns nil for a request of a later release.
     package init?(parsing bytes: [UInt8]) throws(WireError) {
@@ -71,6 +73,7 @@ package enum StatementRequest: Hashable, Sendable {
         switch try reader.read(UInt8.self) {
         case 1: self = .ask(try ReferenceName(from: &reader))
         case 2: self = .notice(try ReferenceName(from: &reader), AnswerID(rawValue: try reader.read()))
+        case 3: self = .silence(upstream: try reader.readText(limit: 1024))
         default: return nil
         }
     }
@@ -85,6 +88,9 @@ package enum StatementRequest: Hashable, Sendable {
             writer.write(UInt8(2))
             writer.writeText(name.text)
             writer.write(answer.rawValue)
+        case .silence(let upstream):
+            writer.write(UInt8(3))
+            writer.writeText(upstream)
         }
         return writer.bytes
     }

@@ -58,6 +58,30 @@ package enum StatementRules {
         return best
     }
 
+    /// Returns the import that the node should serve, or nil if there is none or it has been superseded. The answer
+    /// may be the node's own.
+    ///
+    /// An upstream's "not found" says nothing about an import. Between contents the dates decide, as they do on the
+    /// node that imports.
+    package static func imported(_ statements: [Statement], over own: NameObservation?, wall: Int64)
+        -> Verdict?
+    {
+        let candidates = trusted(statements, wall: wall).filter { $0.observation.answer != .notFound }
+        func date(_ observation: NameObservation) -> Int64 {
+            let isAhead = observation.checked > wall + NameObservation.clockTolerance
+            return isAhead && ClockReading.isPlausible(wall) ? 0 : observation.checked
+        }
+        let imports = candidates.filter(\.observation.isImported)
+        guard let latest = imports.max(by: { date($0.observation) < date($1.observation) }) else {
+            return nil
+        }
+        let isSuperseded = (candidates.map(\.observation) + [own].compactMap(\.self)).contains {
+            $0.answer != .notFound && $0.answer != latest.observation.answer
+                && date($0) > date(latest.observation)
+        }
+        return isSuperseded ? nil : latest
+    }
+
     /// Returns the answers that can be trusted, the probably newest first.
     package static func trusted(_ statements: [Statement], wall: Int64) -> [Verdict] {
         let order = ranking(statements.map(\.observation), wall: wall)
