@@ -153,7 +153,7 @@ let cache: [Target] = [
         "Prefetch",
         [
             "Support", "HTTPFront", "OCI", "GoModule", "ChunkStore", "Routing", "GoProxyCore", "RegistryCore",
-            "Holds", "PullThrough", "Logging",
+            "Holds", "PullThrough", "Upstream", "Logging",
         ], compact),
     library(
         "Workloads",

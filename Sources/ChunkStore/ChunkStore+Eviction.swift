@@ -31,6 +31,16 @@ extension ChunkStore {
     /// Evicts down to the low watermark if usage exceeds the high one.
     package func trim() async { await maintenance.evictor.trim() }
 
+    /// Ensures that `bytes` more can be stored without an eviction, by evicting only content that is not in use.
+    /// - Returns: false if there is too little such content.
+    package func makeRoomSparingUsedContent(for bytes: Int64) async throws -> Bool {
+        let needed = try await sizeLimit() - bytes
+        if space.used <= needed { return true }
+        guard needed >= 0 else { return false }
+        let target = min(needed, try await usageLevels().low - bytes)
+        return try await maintenance.evictor.evictUnused(needing: needed, toward: target)
+    }
+
     /// Lets `body` evict toward a usage of `target`, whatever the watermarks are. The store evicts nothing else.
     /// - Returns: whether the target was reached.
     package func evict(

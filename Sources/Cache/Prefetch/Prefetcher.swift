@@ -16,6 +16,8 @@ package struct Prefetcher: Sendable {
         let id: ContentID
         /// Whether the store has the bytes under another name.
         package var isStored = false
+        /// Whether the part belongs to an image's file system.
+        var isLayer = false
     }
 
     package struct Survey: Sendable {
@@ -39,6 +41,8 @@ package struct Prefetcher: Sendable {
     package let store: ChunkStore
     package var content: any ContentService
     package var priority = FetchOptions.Priority.prefetch
+    /// Whether a part waits through the short pause of a rate limit, instead of failing.
+    var waitsForRateLimits = true
     package let directory: RegistryDirectory
     /// Empty for all platforms.
     package var platforms: [Platform]
@@ -158,7 +162,8 @@ package struct Prefetcher: Sendable {
                     guard try await store.peekReference(name) == nil else { continue }
                     let part = Part(
                         name: name, digest: blob.digest, size: size, id: .blob(image.repository, blob.digest),
-                        isStored: try await store.holding(blob.digest) != nil)
+                        isStored: try await store.holding(blob.digest) != nil,
+                        isLayer: MediaType.isLayer(blob.mediaType))
                     if !blob.isForeign {
                         survey.missing.append(part)
                     } else if foreign.insert(name).inserted {
@@ -199,6 +204,7 @@ package struct Prefetcher: Sendable {
     func makeRun(received: @escaping @Sendable (Int64) -> Void = { _ in }) -> PrefetchRun {
         var run = PrefetchRun(content) { if case .progress(let progress) = $0 { received(progress.bytes) } }
         (run.options, run.attempts) = (FetchOptions(priority: priority), 1)
+        run.waitsForRateLimits = waitsForRateLimits
         return run
     }
 }

@@ -81,8 +81,8 @@ final class AgeExpiry: Sendable {
     }
 
     private func partsOfImages(usedSince time: Int64) async throws -> Set<Digest> {
-        try await ImageUse(index: index, pinResolver: pinResolver).parts { name, used in
-            used >= time || wasUsed(name, since: time)
+        try await ImageUse(index: index, pinResolver: pinResolver).parts { manifest in
+            manifest.used >= time || wasUsed(manifest.reference.name.text, since: time)
         }
     }
 

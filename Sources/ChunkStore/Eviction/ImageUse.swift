@@ -14,14 +14,14 @@ struct ImageUse {
         name.hasPrefix("oci") && ["@", ":sha256-", ":sha512-"].contains { name.contains($0) }
     }
 
-    /// Returns the parts of the images for which `isUsed` accepts a name with its last access time.
-    func parts(where isUsed: (String, Int64) -> Bool) async throws -> Set<Digest> {
+    /// Returns the parts of the images for which `isUsed` accepts a name.
+    func parts(where isUsed: (ManifestUse) -> Bool) async throws -> Set<Digest> {
         var (parts, last) = (Set<Digest>(), "")
         while true {
             let page = try await index.readers.read { [last] in try $0.manifests(after: last, limit: 1000) }
             guard let end = page.last else { return parts }
             last = end.reference.name.text
-            let used = page.filter { isUsed($0.reference.name.text, $0.used) }
+            let used = page.filter(isUsed)
             parts.formUnion(try await reach(used.map(\.reference)))
         }
     }

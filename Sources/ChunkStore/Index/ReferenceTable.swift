@@ -2,6 +2,9 @@ import Support
 
 import struct FoundationEssentials.Date
 
+/// A name of a manifest with its last access time, and the manifest's hits under all of its names.
+typealias ManifestUse = (reference: Reference, used: Int64, hits: Int64)
+
 extension SQLiteConnection {
     private static let referenceColumns = """
         refs.name, blobs.digest, blobs.size, refs.learned, refs.checked, refs.origin, refs.validator,
@@ -72,13 +75,12 @@ extension SQLiteConnection {
         WHERE refs.name > ? AND refs.name < 'oci0' AND refs.type IS NOT 'application/octet-stream'
         """
 
-    /// Returns at most `limit` names of manifests that sort after `name`, with their access times.
-    func manifests(after name: String, limit: Int) throws(StoreError) -> [(reference: Reference, used: Int64)]
-    {
+    /// Returns at most `limit` names of manifests that sort after `name`, with their use.
+    func manifests(after name: String, limit: Int) throws(StoreError) -> [ManifestUse] {
         try all(
             "\(Self.selectManifests) ORDER BY refs.name LIMIT ?", .text(max(name, "oci/")), .integer(limit)
         ) {
-            row throws(StoreError) in (try readReference(row), row.integer(11))
+            row throws(StoreError) in (try readReference(row), row.integer(11), row.integer(12))
         }
     }
 

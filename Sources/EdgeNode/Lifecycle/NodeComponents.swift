@@ -155,7 +155,10 @@ final class NodeComponents: Sendable {
                 audit: audit, logger: output.logger("policy")), bucket: bucket, bucketCache: bucketCache,
             sites: sites, settings: settings, siteNodes: SiteNodes(configuration, link: bandwidth.link),
             clientAuthority: ClientNodeAuthority(
-                key: key.id, cluster: cluster, logger: output.logger("clients")))
+                key: key.id, cluster: cluster, logger: output.logger("clients")),
+            completer: ImageCompleter(
+                store: store, platform: .ofThisMachine, path: folder.pendingCompletions,
+                logger: output.logger("registry")))
         do {
             var configuration = configuration
             configuration.inherited = names.table(for: configuration)
@@ -440,7 +443,10 @@ final class NodeComponents: Sendable {
             await work?.value
             work = Task {
                 async let keeping: Void = fleet.keep(parts, persistent)
+                async let completing: Void = parts.completeImages(
+                    persistent.completer, zone: zone.withLock { $0 })
                 await parts.maintain()
+                await completing
                 await keeping
             }
         }

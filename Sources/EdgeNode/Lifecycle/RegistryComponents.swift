@@ -7,6 +7,7 @@ import NodeConfig
 import NodeEnvironment
 import NodeLogging
 import OCIClient
+import Prefetch
 import ProxyFront
 import PullThrough
 import Routing
@@ -76,7 +77,9 @@ struct RegistryComponents: Sendable {
             directory: directory, source: client, coordinator: coordinator, access: accessControls.access,
             policy: accessControls.policy, verifiedCredentials: accessControls.verifiedCredentials,
             settings: settings, audit: persistent.audit, failures: persistent.failures,
-            hosting: persistent.hosting, logger: logger)
+            hosting: persistent.hosting,
+            pulls: configuration.completesImages ? persistent.completer.pulls : nil,
+            logger: logger)
         coordinator.store.keepPinnedImagesWhole()
     }
 

@@ -72,6 +72,7 @@ struct PersistentComponents: Sendable {
     /// Nil unless this is a client node.
     let siteNodes: SiteNodes?
     let clientAuthority: ClientNodeAuthority
+    let completer: ImageCompleter
 
     var store: ChunkStore { coordinator.store }
     /// The prefix of the node's key, by which other nodes identify it.

@@ -52,6 +52,11 @@ struct ZoneComponents: Sendable {
         view.rule = CopyRule(copies: configuration.cluster.copies)
     }
 
+    /// Returns the names of those references that a neighbor could serve during an outage.
+    func heldByNeighbors(_ references: [Reference]) async -> Set<ReferenceName> {
+        Set(zip(references, await view.holders(of: references)).filter { !$1.isEmpty }.map(\.0.name))
+    }
+
     /// Runs until the task is canceled, and does not use the store afterwards.
     func run() async {
         await withDiscardingTaskGroup { group in

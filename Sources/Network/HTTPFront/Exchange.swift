@@ -23,6 +23,7 @@ package struct Exchange {
     /// The response status, or 0 until there is a response.
     var status = 0
     var servedFrom: Response.Source?
+    var delivery: (any DeliveryObserver)?
     /// For the access log.
     var forwardedClient: SocketAddress?
     /// When the request was complete. It is 0 if the response is immediate and there is no access log.
@@ -36,8 +37,9 @@ package struct Exchange {
     }
 
     /// Creates an exchange for a cached response, whose request is not parsed.
-    init(again answer: ResponseCount) {
+    init(again answer: ResponseCount, delivery: (any DeliveryObserver)?) {
         self.init()
+        self.delivery = delivery
         closes = false
         status = answer.status
         servedFrom = answer.servedFrom

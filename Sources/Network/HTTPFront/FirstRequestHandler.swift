@@ -110,6 +110,7 @@ final class FirstRequestHandler {
         exchange.status = outgoing.status.code
         exchange.servedFrom = response.servedFrom
         let count = ResponseCount(exchange, Int64(length))
+        response.delivery?.responseEnded(status: count.status, bytes: count.bytes)
         if let again, let reuse = response.reuse {
             recent.keep(
                 ResponseCache.Answer(
@@ -125,11 +126,14 @@ final class FirstRequestHandler {
     private func give(_ answer: ResponseCache.Answer, again length: Int, _ arrival: inout AcceptedConnection)
         -> Next?
     {
-        guard answer.reuse.use(for: arrival.address?.ipAddress) else {
+        let client = arrival.address?.ipAddress
+        guard answer.reuse.use(for: client) else {
             recent.drop(answer)
             return nil
         }
         answer.uses += 1
+        client.flatMap { answer.reuse.delivery(to: $0) }?
+            .responseEnded(status: answer.count.status, bytes: answer.count.bytes)
         arrival.reader.skip(length, with: answer.key.lines)
         date.renew(Int64(time(nil)))
         answer.renew(date)

@@ -17,6 +17,7 @@ extension HTTPConnection {
             || served + 1 >= serverContext.limits.requestsPerConnection || outgoing.framing == .untilClose
         exchange.status = outgoing.status.code
         exchange.servedFrom = response.servedFrom
+        exchange.delivery = response.delivery
         let closes = exchange.closes
         var length = 0
         switch outgoing.payload {
@@ -88,17 +89,18 @@ extension HTTPConnection {
         reader.skip(length, with: answer.key.lines)
         answer.renew(loop.date)
         loop.scratch.writeBytes(answer.bytes)
-        guard let file = answer.file else {
-            conclude(answer.count)
-            return true
+        let delivery = addressName.flatMap { answer.reuse.delivery(to: $0) }
+        if let file = answer.file {
+            // Skip the fast path for pipelined requests, whose turns would follow each other without yielding.
+            let offset = reader.isDry ? client.sendAtOnce(file) : nil
+            guard offset == file.range.upperBound else {
+                let exchange = Exchange(again: answer.count, delivery: delivery)
+                send(exchange, .length(file.count), [.file(file)], nil, from: offset)
+                return true
+            }
         }
-        // Skip the fast path for pipelined requests, whose turns would follow each other without yielding.
-        let offset = reader.isDry ? client.sendAtOnce(file) : nil
-        if offset == file.range.upperBound {
-            conclude(answer.count)
-        } else {
-            send(Exchange(again: answer.count), .length(file.count), [.file(file)], nil, from: offset)
-        }
+        delivery?.responseEnded(status: answer.count.status, bytes: answer.count.bytes)
+        conclude(answer.count)
         return true
     }
 
@@ -142,6 +144,7 @@ extension HTTPConnection {
         uncounted: Int64? = nil
     ) {
         serverContext.metrics.count(ResponseCount(exchange, uncounted ?? bytes))
+        exchange.delivery?.responseEnded(status: exchange.status, bytes: bytes)
         if let log = serverContext.accessLog { log(AccessRecord(copy exchange, outcome, bytes: bytes)) }
         switch outcome {
         case .complete:

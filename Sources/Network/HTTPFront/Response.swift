@@ -15,6 +15,7 @@ public struct Response: Sendable {
     public var servedFrom: Source?
     /// Allows the server to cache this response. It applies only to bodies in memory or in a single file.
     package var reuse: (any ResponseReuse)?
+    package var delivery: (any DeliveryObserver)?
 
     public enum Body: Sendable {
         /// No body. To answer HEAD without having the body, set `Content-Length` in the headers. The server

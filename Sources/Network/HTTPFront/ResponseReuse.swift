@@ -15,4 +15,11 @@ package protocol ResponseReuse: Sendable {
 
     /// Records `uses` as the responder would have. Called on the event loop within a few seconds of the uses.
     func count(uses: Int)
+
+    /// Returns what the responder would have set as `Response.delivery`. Called on the event loop after `use`.
+    func delivery(to client: String) -> (any DeliveryObserver)?
+}
+
+extension ResponseReuse {
+    package func delivery(to client: String) -> (any DeliveryObserver)? { nil }
 }

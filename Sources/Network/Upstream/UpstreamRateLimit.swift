@@ -8,6 +8,20 @@ public struct UpstreamRateLimit: Sendable, Equatable {
     /// The length of the window in seconds.
     public var window: Int?
 
+    /// Whether less than half of the quota remains.
+    package var isLow: Bool {
+        guard let limit, let remaining else { return false }
+        return remaining < limit - remaining
+    }
+
+    /// The headers that report the limit.
+    package var headers: [(name: String, value: String)] {
+        let suffix = window.map { ";w=\($0)" } ?? ""
+        return [("RateLimit-Limit", limit), ("RateLimit-Remaining", remaining)].compactMap { name, count in
+            count.map { (name, "\($0)\(suffix)") }
+        }
+    }
+
     /// Returns nil if neither header contains a number.
     init?(limit: String?, remaining: String?) {
         let (most, left) = (Self.parse(limit), Self.parse(remaining))

@@ -82,6 +82,7 @@ struct ClientLayer {
         let candidates = [
             ("the network address in node.listen", !explicit.node.listen.allSatisfy(\.isLoopback)),
             ("upstream.parent", !upstream.parents.isEmpty),
+            ("registry.complete_images", !explicit.registry.completesImages),
             ("fleet.site", !fleet.site.isEmpty && fleet.site != profile?.site),
             ("fleet.labels", !Set(fleet.labels).isSubset(of: profile?.labels ?? [])),
             ("cluster.secret_file", explicit.cluster.secretFile != nil),

@@ -19,6 +19,8 @@ package struct RegistrySettings: Sendable, Equatable {
     package var servesWhenRefused = true
     package var missFor = Duration.seconds(60)
     package var fillLimit: Int64 = 64 << 20
+    /// Whether the node fetches the parts of a pulled image that its client has not requested.
+    package var completesImages = true
     /// A Docker `config.json` with credentials for registries that have none configured.
     package var dockerConfig: String?
     /// containerd's `config_path`, and the settings that were read from it.
@@ -47,6 +49,7 @@ extension RegistrySettings: RebuiltSection {
         servesWhenRefused = section.read("serve_when_refused", .flag, or: servesWhenRefused)
         missFor = section.read("miss_for", .anyDuration, or: missFor)
         fillLimit = section.read("fill_limit", .size(), or: fillLimit)
+        completesImages = section.read("complete_images", .flag, or: completesImages)
         dockerConfig = section.read("docker_config", .path, or: nil)
         containerdHostsDirectory = section.read("containerd_hosts", .path, or: nil)
         if !section.read("public", .flag, or: true) { (entries, takesOthers) = ([], false) }

@@ -34,7 +34,7 @@ extension SettingScope {
         "keep": "images after_last_use interval",
         "fleet": "platforms interval require_login",
         "go": "include exclude fresh_for miss_for first_byte_timeout fill_limit sumdb_wait git_capacity",
-        "registry": "fresh_for serve_when_refused miss_for fill_limit",
+        "registry": "fresh_for serve_when_refused miss_for fill_limit complete_images",
         "cluster": "zone_order copies upload_rate upload_streams strict_expiry",
         "access": "status anonymous_networks require_login challenge request_rate",
         "access.rule": "content who grant",

@@ -23,6 +23,8 @@ struct ImageLookup: Sendable {
     let failures: ServingFailures
     /// Set only for the lookups of `[keep]`.
     var pullSecrets: (@Sendable (Repository) -> [UpstreamCredential])?
+    /// Replaces the rights of `Caller.node`. Set only for the completion of pulled images.
+    var nodeAdmission: Admission?
 
     /// Returns nil for a mirrored repository.
     private func host(of admitted: AdmittedRequest) async throws(RegistryError) -> PushEndpoint? {
@@ -102,7 +104,8 @@ struct ImageLookup: Sendable {
         case .failure(let denial):
             record(denial, of: target.repository, context)
             throw RegistryError(denial)
-        case .success(let admission):
+        case .success(var admission):
+            if case .node = caller, let nodeAdmission { admission = nodeAdmission }
             var admitted = AdmittedRequest(request: context, target: target, admission: admission)
             do throws(RegistryError) {
                 admitted = try await admitted.applyingScope(manifests.access)

@@ -1,6 +1,7 @@
 import ChunkStore
 import HTTPFront
 import OCI
+import Prefetch
 import PullThrough
 import RegistryCore
 import Replication
@@ -22,12 +23,14 @@ final class ManifestEndpoint: Sendable {
     private let linker: BlobLinker
     private let regressions: TagRegressionCheck
     private let coordinator: FetchCoordinator
+    private let pulls: PullTracker?
     private let audit: any AuditLog
 
     init(
         access: RepositoryAccess, names: NamePuller, manifests: ManifestFetch, manifestStore: ManifestStore,
-        audit: any AuditLog
+        pulls: PullTracker?, audit: any AuditLog
     ) {
+        self.pulls = pulls
         (self.access, self.names, self.manifests) = (access, names, manifests)
         (self.manifestStore, self.coordinator, self.audit) = (manifestStore, manifestStore.coordinator, audit)
         regressions = TagRegressionCheck(coordinator: manifestStore.coordinator, logger: manifestStore.logger)
@@ -71,6 +74,7 @@ final class ManifestEndpoint: Sendable {
                 cached, object, in: coordinator.store, audit: audit, event: event,
                 isFinal: tag == nil && access.isFixed)
         }
+        pulls?.observe(manifest: cached.digest, in: &response, to: admitted)
         return response
     }
 
@@ -259,6 +263,7 @@ final class ManifestEndpoint: Sendable {
         var response = RegistryResponses.cached(
             content.object, as: digest, type: reference.contentType, request: admitted.request, stale: stale)
         response.servedFrom = content.source
+        pulls?.observe(manifest: digest, in: &response, to: admitted)
         return admitted.given(response, as: reference.access)
     }
 

@@ -6,6 +6,7 @@ import Hosting
 import Logging
 import OCI
 import OCIClient
+import Prefetch
 import PullThrough
 import RegistryCore
 import Routing
@@ -36,6 +37,8 @@ public final class RegistryResponder: Responder {
     private let queue: PushQueue
     private let logins: LoginCheck
     private let audit: any AuditLog
+    /// Nil unless the node completes the images that its clients pull.
+    private let pulls: PullTracker?
     private let targets = RequestTargetCache<RegistryTarget>()
 
     /// - Parameters:
@@ -50,8 +53,10 @@ public final class RegistryResponder: Responder {
         access: any AccessControl, policy: any PolicyControl = NoPolicy(),
         verifiedCredentials: VerifiedCredentialCache = VerifiedCredentialCache(),
         settings: RegistryServerSettings = RegistryServerSettings(), audit: any AuditLog = NoAuditLog(),
-        failures: ServingFailures = ServingFailures(), hosting: HostingService, logger: Logger
+        failures: ServingFailures = ServingFailures(), hosting: HostingService, pulls: PullTracker? = nil,
+        logger: Logger
     ) {
+        self.pulls = pulls
         (self.directory, self.access, self.source, self.audit) = (directory, access, source, audit)
         let connections = source as? any RegistryConnections
         queue = PushQueue(
@@ -80,7 +85,7 @@ public final class RegistryResponder: Responder {
             manifests: ManifestFetch(
                 source: source, access: rights, refusals: refusals, coordinator: coordinator,
                 retryPauses: settings.retryPauses),
-            manifestStore: manifestStore, audit: audit)
+            manifestStore: manifestStore, pulls: pulls, audit: audit)
         blobs = BlobEndpoint(
             source: source, access: rights, manifestStore: manifestStore, settings: settings, audit: audit,
             logger: logger)
@@ -364,7 +369,10 @@ public final class RegistryResponder: Responder {
     private func hot(_ admitted: AdmittedRequest) -> Response? {
         switch admitted.asked.endpoint {
         case .manifest(let reference): return manifests.hot(reference, admitted)
-        case .blob(let digest): return blobs.hot(digest, admitted)
+        case .blob(let digest):
+            guard var response = blobs.hot(digest, admitted) else { return nil }
+            pulls?.observe(blob: digest, in: &response, to: admitted)
+            return response
         default: return nil
         }
     }
@@ -395,9 +403,17 @@ public final class RegistryResponder: Responder {
             if admitted.upstream.hosted != nil {
                 hosted?.addTagTime(of: reference, admitted, to: &response.headers)
             }
+            if admitted.request.isFromChildNode {
+                // The child spends this node's quota.
+                let quota = lookup.discovery.client?.quota(at: admitted.repository.registry)
+                for (name, value) in quota?.headers ?? [] { response.headers.add(name, value) }
+            }
             return response
         case .blob(let digest):
-            return blobs.serve(try await lookup.blob(digest, admitted), digest, admitted)
+            let delivery = pulls?.observe(blob: digest, admitted)
+            var response = blobs.serve(try await lookup.blob(digest, admitted), digest, admitted)
+            response.delivery = delivery
+            return response
         case .tags(let page):
             let found = try await lookup.tags(page, admitted)
             return admitted.given(

@@ -1,3 +1,4 @@
+import Access
 import Bandwidth
 import ChunkStore
 import GoModule
@@ -21,6 +22,8 @@ package struct LocalContentService: ContentService {
 
     /// Registry credentials to try before the node's own. A service that has them must not serve clients.
     package var pullSecrets: (@Sendable (Repository) -> [UpstreamCredential])?
+    /// The rights with which the node fetches images, if they are those of a client.
+    package var admission: Admission?
     /// Delays the fetches that store content in advance, including those of `edgenode warm`.
     package var beforePrefetch: (@Sendable () async -> Void)?
     private let images: ImageLookup
@@ -130,6 +133,7 @@ package struct LocalContentService: ContentService {
     private func lookup(for asked: RegistryRequest) async throws -> ImageLookup {
         var lookup = try await imageGate?.successor(for: asked)?.lookup(for: asked) ?? images
         lookup.pullSecrets = pullSecrets
+        lookup.nodeAdmission = admission
         return lookup
     }
 

@@ -15,6 +15,7 @@ package final class ClientGateResponder: Responder {
 
         var isLasting: Bool { inner.isLasting }
         func count(uses: Int) { inner.count(uses: uses) }
+        func delivery(to client: String) -> (any DeliveryObserver)? { inner.delivery(to: client) }
 
         func use(for client: String?) -> Bool {
             guard gate.source?.generation == generation else { return false }

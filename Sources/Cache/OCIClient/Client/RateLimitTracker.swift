@@ -17,6 +17,10 @@ package final class RateLimitTracker: Sendable {
         /// The last pause after a 429 without a retry time, unless a request has succeeded since.
         var guessedPauses = ExpiringCache<Key, Duration>(limit: 4096)
         var latest: UpstreamRateLimit?
+        /// When the window of `latest` has passed.
+        var latestExpiry = ContinuousClock.now
+        /// The end of the longest pause, for any identity and kind of request.
+        var pausedUntil = ContinuousClock.now
     }
 
     private static let shortestPause = Duration.seconds(1)
@@ -49,7 +53,20 @@ package final class RateLimitTracker: Sendable {
     /// The rate limit that the registry last reported.
     package var latest: UpstreamRateLimit? { state.withLock { $0.latest } }
 
-    package func note(_ limit: UpstreamRateLimit) { state.withLock { $0.latest = limit } }
+    /// Like `latest`, but nil once the limit's window has passed.
+    var current: UpstreamRateLimit? { state.withLock { $0.latestExpiry > .now ? $0.latest : nil } }
+
+    /// Whether any requests are paused after a 429.
+    var isPaused: Bool { state.withLock { $0.pausedUntil > .now } }
+
+    package func note(_ limit: UpstreamRateLimit) {
+        // A report without a window counts for an hour.
+        let window = Duration.seconds(min(max(limit.window ?? 3600, 1), 86_400))
+        state.withLock { state in
+            state.latest = limit
+            state.latestExpiry = .now + window
+        }
+    }
 
     /// Starts a pause after a 429.
     /// - Parameter upstream: the endpoint that received the request.
@@ -64,6 +81,7 @@ package final class RateLimitTracker: Sendable {
         state.withLock { state in
             if let told = refusal.retryPause(now: date) {
                 let until = now + min(max(told, Self.shortestPause), Self.longestPause)
+                state.pausedUntil = max(state.pausedUntil, until)
                 return state.backoffs.set(until, for: key, until: until)
             }
             // Requests that were sent together count as one refusal.
@@ -71,6 +89,7 @@ package final class RateLimitTracker: Sendable {
             let previous = state.guessedPauses.value(for: key, now: now)
             let pause = previous.map { min($0 * 2, Self.longestGuessedPause) } ?? Self.shortestPause
             state.guessedPauses.set(pause, for: key, until: now + pause + Self.longestGuessedPause)
+            state.pausedUntil = max(state.pausedUntil, now + pause)
             state.backoffs.set(now + pause, for: key, until: now + pause)
         }
     }

@@ -23,6 +23,16 @@ extension RegistryClient {
         connections.sorted { $0.upstream.host.text < $1.upstream.host.text }.map { $0.status }
     }
 
+    /// Returns the quota that a registry has reported within that quota's window.
+    package func quota(at registry: RegistryHost) -> UpstreamRateLimit? {
+        connection(registry)?.limits.current
+    }
+
+    /// Returns whether some requests to a registry are paused after a 429.
+    package func isRateLimited(_ registry: RegistryHost) -> Bool {
+        connection(registry)?.limits.isPaused ?? false
+    }
+
     /// Tests the node's credentials at each registry for which it has some, as `docker login` does.
     /// - Returns: the failure for each registry, which is nil if the credentials were accepted.
     package func triedLogins() async -> [(registry: RegistryHost, failure: UpstreamFailure?)] {

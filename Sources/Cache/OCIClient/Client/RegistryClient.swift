@@ -108,7 +108,7 @@ public final class RegistryClient: RegistrySource {
         return upstream?.parents.isEmpty == true ? upstream?.endpoints : nil
     }
 
-    private func connection(_ registry: RegistryHost) -> RegistryConnection? {
+    func connection(_ registry: RegistryHost) -> RegistryConnection? {
         listed[registry] ?? discovered.connection(registry) ?? parentConnection(registry)
     }
 

@@ -25,6 +25,7 @@ package struct PrefetchRun: Sendable {
     package var databases: [String] = []
     /// The most attempts for an item whose transfer is interrupted.
     var attempts = 4
+    var waitsForRateLimits = true
     /// Returns whether to start no further items.
     var givesUp: @Sendable (PrefetchPlan.Summary) -> Bool = { _ in false }
     var clock: any MonotonicClock = ContinuousClock()
@@ -128,7 +129,7 @@ package struct PrefetchRun: Sendable {
             } catch {
                 try Task.checkCancellation()
                 if error.kind == .cancelled { throw error }
-                if offset.value == 0, let pause = rateLimit.pause(after: error) {
+                if waitsForRateLimits, offset.value == 0, let pause = rateLimit.pause(after: error) {
                     try await clock.sleep(for: pause)
                     continue
                 }

@@ -28,6 +28,8 @@ package struct DataDirectory: Sendable {
     package var credentialHashes: String { path + "/verified-credentials.json" }
     /// When the images of `[keep]` were last in use.
     package var keptImages: String { path + "/keep.json" }
+    /// The pulled images that wait for completion.
+    package var pendingCompletions: String { path + "/completion.json" }
     /// The keys of OIDC providers, and revoked logins.
     package var identity: String { path + "/identity" }
     /// When versions and tags were first seen, for `minimum_age`.

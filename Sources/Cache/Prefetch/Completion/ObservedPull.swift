@@ -1,0 +1,203 @@
+import OCI
+import Support
+
+/// What one client has recently requested from one repository. It decides which images the client has pulled, as
+/// opposed to looked at (Sources/Cache/completion.md).
+package struct ObservedPull: Sendable {
+    /// One response for a blob.
+    package struct Delivery: Sendable {
+        /// The bytes that the client has received.
+        package var range: Range<Int64>
+        /// Whether the client asked for the rest of the blob, as it does to resume an earlier download.
+        package var isResumed: Bool
+
+        package init(_ range: Range<Int64>, isResumed: Bool = false) {
+            self.range = range
+            self.isResumed = isResumed
+        }
+    }
+
+    package struct Outcome: Sendable, Equatable {
+        /// The images that the client has pulled.
+        package var pulled: [PulledImage] = []
+        /// The manifests of which the client has left a layer unfinished.
+        package var abandoned: Set<Digest> = []
+    }
+
+    private struct FetchedManifest {
+        /// The positions of the first and the latest request among this pull's events.
+        let first: Int
+        var last: Int
+        var rights: PullRights
+    }
+
+    private struct RequestedBlob {
+        var received = RangeSet<Int64>()
+        /// The furthest end of a resumed download.
+        var resumedEnd: Int64 = -1
+        /// The position of the latest request among this pull's events.
+        var last = 0
+
+        func isWhole(_ blob: Descriptor) -> Bool { RangeSet(0..<max(1, blob.size)).isSubset(of: received) }
+        func isUnfinished(_ blob: Descriptor) -> Bool { !isWhole(blob) && resumedEnd < blob.size }
+    }
+
+    /// A manifest that may explain the layers that the client has received.
+    private struct Candidate {
+        var image: PulledImage
+        let manifest: Manifest
+        let fetched: FetchedManifest
+        /// False if the client has requested only the index, because it already had the manifest.
+        let isRequested: Bool
+        var isPreferred = false
+    }
+
+    private static let manifestLimit = 256
+    private static let blobLimit = 512
+    private static let rangeLimit = 32
+
+    private let repository: Repository
+    private var manifests: [Digest: FetchedManifest] = [:]
+    private var blobs: [Digest: RequestedBlob] = [:]
+    private var events = 0
+    /// Whether a request was not recorded, so that an unfinished layer could go unnoticed.
+    private var isIncomplete = false
+
+    package init(of repository: Repository) { self.repository = repository }
+
+    /// The number of recorded manifests and blobs.
+    var count: Int { manifests.count + blobs.count }
+    /// The manifests and indexes that the client has requested.
+    var requestedManifests: [Digest] { Array(manifests.keys) }
+
+    package mutating func noteManifest(_ digest: Digest, rights: PullRights) {
+        events += 1
+        if let known = manifests.index(forKey: digest) {
+            manifests.values[known].last = events
+            manifests.values[known].rights = rights
+            return
+        }
+        if manifests.count >= Self.manifestLimit {
+            // Each of the kept manifests has an event of its own, so this removes at least half of them.
+            manifests = manifests.filter { events - $0.value.last < Self.manifestLimit / 2 }
+        }
+        manifests[digest] = FetchedManifest(first: events, last: events, rights: rights)
+    }
+
+    /// - Parameter delivery: nil if the client has received nothing that can be placed in the blob.
+    package mutating func noteBlob(_ digest: Digest, _ delivery: Delivery?) {
+        let known = blobs[digest]
+        guard known != nil || blobs.count < Self.blobLimit else {
+            isIncomplete = true
+            return
+        }
+        events += 1
+        var blob = known ?? RequestedBlob()
+        blob.last = events
+        if let delivery {
+            if blob.received.ranges.count < Self.rangeLimit || delivery.range.lowerBound == 0 {
+                blob.received.insert(contentsOf: delivery.range)
+            }
+            if delivery.isResumed { blob.resumedEnd = max(blob.resumedEnd, delivery.range.upperBound) }
+        }
+        blobs[digest] = blob
+    }
+
+    /// Decides which images were pulled. Each whole layer is attributed to one image: the one that explains most of
+    /// the received blobs, and among equals a requested one, one for `platform`, and then the most recent.
+    /// - Parameter documents: the content of the requested manifests, and of the entries of those that are indexes.
+    /// - Returns: also the attributed blobs, which `forget` must remove so that they count for no later image.
+    package func outcome(_ documents: [Digest: Manifest], preferring platform: Platform) -> (
+        Outcome, attributed: Set<Digest>
+    ) {
+        var outcome = Outcome()
+        var attributed: Set<Digest> = []
+        var candidates = candidates(documents, preferring: platform)
+        while !isIncomplete {
+            let scored = candidates.map { ($0, received(of: $0, excluding: attributed)) }.filter { _, blobs in
+                blobs.contains { MediaType.isLayer($0.mediaType) }
+            }
+            guard let (best, received) = scored.max(by: { Self.rank($0, $1) }) else { break }
+            attributed.formUnion(received.map(\.digest))
+            candidates = scored.map(\.0).filter { $0.image.manifest != best.image.manifest }
+            if !hasUnfinishedLayer(best.manifest) { outcome.pulled.append(best.image) }
+        }
+        for (digest, manifest) in documents where hasUnfinishedLayer(manifest) {
+            outcome.abandoned.insert(digest)
+        }
+        return (outcome, attributed)
+    }
+
+    package mutating func forget(_ attributed: Set<Digest>) {
+        for digest in attributed { blobs[digest] = nil }
+    }
+
+    private static func rank(_ a: (Candidate, [Descriptor]), _ b: (Candidate, [Descriptor])) -> Bool {
+        func key(_ candidate: Candidate, _ received: [Descriptor]) -> (Int, Int, Int, Int, Digest) {
+            (
+                received.count, candidate.isRequested ? 1 : 0, candidate.isPreferred ? 1 : 0,
+                candidate.fetched.last, candidate.image.manifest
+            )
+        }
+        return key(a.0, a.1) < key(b.0, b.1)
+    }
+
+    private func hasUnfinishedLayer(_ manifest: Manifest) -> Bool {
+        manifest.layers.contains { !$0.isForeign && blobs[$0.digest]?.isUnfinished($0) == true }
+    }
+
+    /// Returns the blobs of a candidate that the client has received whole after it had learned of them.
+    private func received(of candidate: Candidate, excluding attributed: Set<Digest>) -> [Descriptor] {
+        var seen: Set<Digest> = []
+        return candidate.manifest.children.filter { part in
+            guard let blob = blobs[part.digest], !attributed.contains(part.digest) else { return false }
+            return blob.last > candidate.fetched.first && blob.isWhole(part)
+                && seen.insert(part.digest).inserted
+        }
+    }
+
+    private func candidates(_ documents: [Digest: Manifest], preferring platform: Platform) -> [Candidate] {
+        var found: [Digest: Candidate] = [:]
+        func add(_ digest: Digest, after fetched: FetchedManifest) {
+            guard found[digest] == nil, let manifest = documents[digest], manifest.isRunnableImage else {
+                return
+            }
+            let own = manifests[digest]
+            found[digest] = Candidate(
+                image: PulledImage(repository, manifest: digest, rights: (own ?? fetched).rights),
+                manifest: manifest, fetched: own ?? fetched, isRequested: own != nil)
+        }
+        // A newer index replaces the attestations of an older one that lists the same manifest.
+        for (digest, fetched) in manifests.sorted(by: { $0.value.last < $1.value.last }) {
+            add(digest, after: fetched)
+            guard let index = documents[digest], index.isIndex else { continue }
+            let preferred = Set(platform.choice(of: index.manifests).map(\.digest))
+            let attestations = Dictionary(grouping: index.manifests, by: \.attestedDigest)
+            for entry in index.manifests where entry.attestedDigest == nil && documents[entry.digest] != nil {
+                add(entry.digest, after: fetched)
+                found[entry.digest]?.isPreferred = preferred.contains(entry.digest)
+                found[entry.digest]?.image.attestations = attestations["\(entry.digest)", default: []]
+                    .prefix(PulledImage.attestationLimit).map(\.digest)
+            }
+        }
+        return Array(found.values)
+    }
+}
+
+extension Manifest {
+    /// False for indexes, charts, signatures, attestations and other artifacts.
+    fileprivate var isRunnableImage: Bool {
+        let types = [
+            "application/vnd.oci.image.config.v1+json", "application/vnd.docker.container.image.v1+json",
+        ]
+        return !isIndex && config.map { types.contains($0.mediaType) } == true
+    }
+}
+
+extension MediaType {
+    /// Whether a blob of this type is a part of an image's file system.
+    static func isLayer(_ type: String) -> Bool {
+        type.hasPrefix("application/vnd.oci.image.layer.")
+            || type.hasPrefix("application/vnd.docker.image.rootfs.")
+    }
+}

@@ -1,0 +1,66 @@
+import Support
+
+/// Frees space for content that no client waits for, and that must therefore displace nothing in use.
+extension Evictor {
+    /// Content that has not been requested for this many milliseconds is not in use.
+    private static let usePeriod: Int64 = 7 * 86_400_000
+    /// The hits that show repeated use. The first pull may cause one fewer, because a neighbor reads its copy.
+    private static let repeatedHits: Int64 = 2
+    /// A pull usually requests its manifest twice, by tag and by digest.
+    private static let repeatedManifestHits: Int64 = 3
+
+    /// Evicts unused content until usage is at most `needed`, and then toward `target`.
+    /// - Returns: false if there is too little such content. Nothing is then evicted.
+    func evictUnused(needing needed: Int64, toward target: Int64) async throws -> Bool {
+        try await gate.locked {
+            guard try await canDelete() else { return false }
+            try await learn()
+            let pins = try await pins()
+            let victims = try await unusedBlobs(pins: pins)
+            let space = blobWriter.space
+            guard space.used - victims.reduce(0, { $0 + $1.size }) <= needed else { return false }
+            for victim in victims {
+                if try await usedAfterCompaction() <= target { break }
+                guard !isBusy(victim.digest), try await drop(victim, pins: pins) else { continue }
+                state.withLock { $0.policy.evict(key: victim.id) }
+            }
+            _ = try await packRewriter.rewritePacks(toFree: space.used - target)
+            return space.used <= needed
+        }
+    }
+
+    /// Returns the evictable blobs that are not in use, the least recently used first. Small objects are omitted.
+    ///
+    /// Content is in use if it was requested within `usePeriod`, and either repeatedly or more recently than half of
+    /// the store. A store that turns over quickly would otherwise have no unused content at all.
+    private func unusedBlobs(pins: PinnedContent) async throws -> [BlobRow] {
+        let rows = try await index.readers.read { connection in
+            let keys =
+                try connection.blobsInFiles() + connection.all("SELECT blob FROM recipes") { $0.integer(0) }
+            return try keys.batches(of: 1000).flatMap { try connection.blobs(ids: Array($0)) }
+        }.sorted { ($0.used, $0.id) < ($1.used, $1.id) }
+        let periodStart = environment.clock.milliseconds() - Self.usePeriod
+        let recent = max(periodStart, Self.medianUse(of: rows))
+        let partsInUse = try await ImageUse(index: index, pinResolver: pinResolver).parts { manifest in
+            manifest.used >= (manifest.hits >= Self.repeatedManifestHits ? periodStart : recent)
+        }
+        let unused = rows.filter { row in
+            row.used < (row.hits >= Self.repeatedHits ? periodStart : recent)
+                && !partsInUse.contains(row.digest)
+        }
+        return try await index.readers.read { connection in
+            try unused.filter { try !self.isBusy($0.digest) && connection.isEvictable($0, by: pins) }
+        }
+    }
+
+    /// Returns the time since which half of the bytes have been used.
+    /// - Parameter rows: sorted by their last use.
+    private static func medianUse(of rows: [BlobRow]) -> Int64 {
+        var remaining = rows.reduce(0) { $0 + $1.size } / 2
+        for row in rows {
+            remaining -= row.size
+            if remaining < 0 { return row.used }
+        }
+        return 0
+    }
+}
