@@ -145,7 +145,7 @@ let cache: [Target] = [
         "ZoneCopies",
         [
             "Support", "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "CopyPlacement", "StatusReport",
-            "Logging",
+            "Logging", "OCI", "GoModule", "Problems",
         ],
         compact),
     library("Holds", [], compact),
@@ -401,7 +401,7 @@ let node: [Target] = [
             "OCI", "GoModule",
             "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "RegistryCore", "HostedLog",
             "Retention", "Replication", "Hosting", "ProxyFront", "NodeConfig", "Selectors", "NodeLogging",
-            "NodeCluster", "NIOCore", "FetchPlanning", "PeerExchange", "BucketStore",
+            "NodeCluster", "NIOCore", "FetchPlanning", "PeerExchange", "BucketStore", "ZoneCopies",
         ], compact),
 ]
 
@@ -478,7 +478,7 @@ let testSuites: [Target] = [
         "ZoneCopiesTests",
         [
             "Support", "ChunkStore", "PeerExchange", "PullThrough", "CopyPlacement", "StatusReport",
-            "ZoneCopies",
+            "ZoneCopies", "OCI", "Problems",
         ]),
     tests(
         "ZoneSimulationTests",

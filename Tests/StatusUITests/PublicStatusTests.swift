@@ -19,6 +19,8 @@ struct PublicStatusTests {
         "peers.software", "peers.name", "warming.name", "certificates.name", "site.name", "checks.name",
         "checks.summary", "site.rollouts.key.wholeLayers.reason", "survival.atRisk.reason",
         "survival.unknown.node", "survival.unknown.reason", "site.failedPulls.code",
+        "offline.unknown.node", "offline.unknown.reason", "offline.down", "siteTraffic.unknown.node",
+        "siteTraffic.unknown.reason",
         "site.rollouts.key.run.machine", "site.rollouts.key.run.window",
     ]
 

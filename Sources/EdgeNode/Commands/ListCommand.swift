@@ -5,6 +5,7 @@ import HTTPFront
 import NIOCore
 import NodeConfig
 import StatusReport
+import StatusUI
 import Support
 
 struct ListCommand: AsyncParsableCommand {
@@ -17,8 +18,13 @@ struct ListCommand: AsyncParsableCommand {
             `pinned`, or `incomplete` if they cannot be served in full without the upstream. Signatures, \
             attestations and SBOMs are counted as `attachments` of their image.
 
+            With --site, lists the images and modules of all nodes of the site, and whether they can be pulled \
+            offline: `safe` (also after losing any one node), `available`, `incomplete`, `unavailable` or \
+            `unknown`, with the reason and the command that fetches what is missing.
+
             EXAMPLES
               edgenode ls
+              edgenode ls --site
               edgenode ls nginx golang.org/x
               edgenode ls --images --sort size --limit 20
               edgenode ls --unused 30d 'registry.corp.example/ci/*'
@@ -26,6 +32,7 @@ struct ListCommand: AsyncParsableCommand {
 
     @Argument(help: ArgumentHelp("Name substrings, or patterns with *.", valueName: "name"))
     var names: [String] = []
+    @Flag(help: "List the whole site's content, and whether it can be pulled offline.") var site = false
     @Flag(help: "List only images.") var images = false
     @Flag(help: "List only modules.") var modules = false
     @Flag(help: "Include module versions for which only go.mod is cached, and signature tags.")
@@ -53,10 +60,23 @@ struct ListCommand: AsyncParsableCommand {
         if let unused {
             query.unusedFor = Int(try DurationText.parse(unused, option: "--unused") / .seconds(1))
         }
+        if site { return try show(try await location.client().call(ContentRoutes.listSite, query)) }
         try await location.withContents { [query] contents in
             let list = try await contents.list(query, json ? .json : .lines)
             if json { try await Self.pass(list) } else { try await Self.show(list) }
         }
+    }
+
+    private func show(_ listing: OfflineListing) throws {
+        if json { return try Terminal.show(json: listing) }
+        let table = Table.offline(listing.contents, now: Int64(Date().timeIntervalSince1970), in: .text)
+        guard Terminal.show(bytes: Array(table.lines.map { $0 + "\n" }.joined().utf8)) else { return }
+        var parts = [
+            listing.contents.isEmpty ? "no matching images or modules" : listing.contents.stateSummary
+        ]
+        if !listing.unknown.isEmpty { parts.append("unknown for \(listing.unknown.words)") }
+        if !listing.down.isEmpty { parts.append("not listed: \(abridged(listing.down, to: 3)) (down)") }
+        Terminal.printError(TerminalText.line(parts.joined(separator: "; ")))
     }
 
     private static func pass(_ list: any BodyProducer) async throws {

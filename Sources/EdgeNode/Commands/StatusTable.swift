@@ -12,7 +12,9 @@ enum StatusTable {
 
     static func lines(_ report: NodeStatusReport) -> [String] {
         let node = report.node
-        let rows = [overview(report), traffic(report), content(node), activity(node), health(node)].joined()
+        let rows = [
+            overview(report), traffic(report), content(node), site(node), activity(node), health(node),
+        ].joined()
         return TextTable.lines(rows.map { [$0.0, $0.1] })
     }
 
@@ -102,7 +104,21 @@ enum StatusTable {
                 ))
         }
         if let hosted = node.hosted { rows.append(("hosted", hosted.summary)) }
-        if let survival = node.survival { rows.append(("copies", survival.summary(size: ByteSize.rounded))) }
+        return rows
+    }
+
+    private static func site(_ node: NodeStatus) -> [Row] {
+        var rows: [Row] = []
+        if let traffic = node.siteTraffic {
+            rows.append(("site saved", traffic.summary(size: ByteSize.rounded)))
+        }
+        if let members = node.deadMembersSummary { rows.append(("members", members)) }
+        if let offline = node.offline { rows.append(("offline", offline.summary)) }
+        if let survival = node.survival {
+            rows.append(
+                ("copies", node.offline?.copiesSummary(survival) ?? "unknown: the node runs an older release")
+            )
+        }
         return rows
     }
 

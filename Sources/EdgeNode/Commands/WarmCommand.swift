@@ -1,8 +1,11 @@
 import ArgumentParser
+import FoundationEssentials
 import NodeConfig
 import OCI
 import Prefetch
 import Selectors
+import StatusReport
+import StatusUI
 import Support
 import Warming
 
@@ -23,10 +26,14 @@ struct WarmCommand: AsyncParsableCommand {
             the platform's manifest, configuration and layers. Exits with 1 if anything could not be \
             fetched or did not fit in the store. Run the command again to resume.
 
+            With --check, nothing is fetched. The command lists what the site could not serve offline, and \
+            exits with 0 if there is nothing, with 1 if there is, and with 69 if that is unknown.
+
             \(SelectorHelp.text)
 
             EXAMPLES
               edgenode warm go.sum
+              edgenode warm --check compose.yaml
               edgenode warm golang.org/x/net@v0.34.0 rsc.io/quote
               edgenode warm nginx:1.27 quay.io/team/app:v2 --platform linux/amd64 --platform linux/arm64
               edgenode warm --pin tools/go.sum docker.io/library/debian:12-slim
@@ -49,6 +56,8 @@ struct WarmCommand: AsyncParsableCommand {
     var parallel = 8
     @Flag(help: "Pin the fetched content to protect it from eviction.")
     var pin = false
+    @Flag(help: "Fetch nothing, and report whether the site could serve all of it offline.")
+    var check = false
     @OptionGroup var strictness: StrictOption
     @OptionGroup var location: NodeAddressOptions
 
@@ -59,6 +68,9 @@ struct WarmCommand: AsyncParsableCommand {
         guard !subjects.isEmpty else { throw ValidationError("specify at least one file, module or image") }
         if allPlatforms, !platform.isEmpty {
             throw ValidationError("--all-platforms and --platform cannot be used together")
+        }
+        if check, pin || allPlatforms {
+            throw ValidationError("--check cannot be used with --pin or --all-platforms")
         }
         guard (1...64).contains(parallel) else {
             throw ValidationError("--parallel must be between 1 and 64")
@@ -76,6 +88,7 @@ struct WarmCommand: AsyncParsableCommand {
             }
         }
         let client = try client(configuration)
+        if check { return try await check(request, OfflineCheck(client: client, parser: parser)) }
         let line = ProgressLine()
         let summary = try await client.withContent { content in
             try await request.resolveInferredImages(with: content, parser)
@@ -93,6 +106,30 @@ struct WarmCommand: AsyncParsableCommand {
         }
         line.end()
         try await report(summary, client)
+    }
+
+    private func check(_ request: WarmRequest, _ site: OfflineCheck) async throws {
+        var request = request
+        try await request.resolveInferredImages(with: site, site.parser)
+        try strictness.report(request.warnings)
+        try await request.selectTags(from: site, site.parser) { Terminal.printError("note: \($0)") }
+        let items = try await site.states(
+            of: request, platforms: platform.isEmpty ? [.ofThisMachine] : platform)
+        let lacking = items.filter { !$0.state.isPullable }
+        for line in Table.offline(lacking, now: Int64(Date().timeIntervalSince1970), in: .text).lines {
+            Terminal.show(line)
+        }
+        guard !lacking.isEmpty else {
+            return Terminal.show(
+                "everything can be pulled offline" + (items.isEmpty ? "" : ": \(items.stateSummary)"))
+        }
+        if lacking.allSatisfy({ $0.state == .unknown }) {
+            throw CommandFailure(
+                .unavailable, "cannot tell whether everything can be pulled offline: \(items.stateSummary)")
+        }
+        throw CommandFailure(
+            .incomplete,
+            "not everything can be pulled offline: \(items.stateSummary); run this without --check")
     }
 
     private func client(_ configuration: NodeConfiguration) throws -> NodeClient {

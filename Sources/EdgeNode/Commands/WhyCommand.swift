@@ -13,9 +13,9 @@ struct WhyCommand: AsyncParsableCommand {
         commandName: "why",
         abstract: "Show the cache state, origin and access of an image or module.",
         discussion: """
-            If the node is running, also shows who has access, which sources sent each layer or zip and why, \
-            and why recent requests failed. For content that is not cached, shows the order in which the node \
-            would ask its sources.
+            If the node is running, also shows whether the site can serve it offline, who has access, which \
+            sources sent each layer or zip and why, and why recent requests failed. For content that is not \
+            cached, shows the order in which the node would ask its sources.
 
             EXAMPLES
               edgenode why nginx:1.27
@@ -48,6 +48,9 @@ enum ExplanationText {
         if !account.partialPlatforms.isEmpty {
             add("incomplete", account.partialPlatforms.joined(separator: ", "))
         }
+        add(
+            "offline",
+            account.offline.map { $0.state.rawValue + ($0.reason == nil ? "" : ": \($0.explanation)") })
         add("deleted", account.deleted.map { time($0, now) })
         add("digest", account.digest)
         add("from", account.origin)

@@ -40,6 +40,7 @@ import Upstream
 import Vulnerabilities
 import Warming
 import Webhooks
+import ZoneCopies
 
 /// The components behind the HTTP servers: the store, the upstreams, the fetch coordinator and the endpoints.
 final class NodeComponents: Sendable {
@@ -142,6 +143,14 @@ final class NodeComponents: Sendable {
         metrics.webhooks.set { webhooks.counts }
         let names = await NameLearner.open(
             configuration, key: key.id, cluster: cluster, logger: output.logger("names"))
+        let siteNodes = SiteNodes(configuration, link: bandwidth.link)
+        let survey =
+            siteNodes != nil
+            ? nil
+            : SiteSurvey(
+                coordinator: coordinator, metrics: metrics, name: configuration.node.shownName ?? "this node",
+                platform: .ofThisMachine, historyFile: folder.nameHistory,
+                logger: output.logger("store"))
         let persistent = PersistentComponents(
             coordinator: coordinator, metrics: metrics, audit: audit, cluster: cluster, bandwidth: bandwidth,
             nodeKey: key,
@@ -153,12 +162,12 @@ final class NodeComponents: Sendable {
                 mirror: DatabaseMirror(store, logger: output.logger("vulndb")),
                 firstSeen: FirstSeenLog(path: folder.firstSeen, logger: output.logger("policy")),
                 audit: audit, logger: output.logger("policy")), bucket: bucket, bucketCache: bucketCache,
-            sites: sites, settings: settings, siteNodes: SiteNodes(configuration, link: bandwidth.link),
+            sites: sites, settings: settings, siteNodes: siteNodes,
             clientAuthority: ClientNodeAuthority(
                 key: key.id, cluster: cluster, logger: output.logger("clients")),
             completer: ImageCompleter(
                 store: store, platform: .ofThisMachine, path: folder.pendingCompletions,
-                logger: output.logger("registry")))
+                logger: output.logger("registry")), survey: survey)
         do {
             var configuration = configuration
             configuration.inherited = names.table(for: configuration)

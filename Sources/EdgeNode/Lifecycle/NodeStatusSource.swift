@@ -12,6 +12,7 @@ import StatusReport
 import Support
 import Synchronization
 import Warming
+import ZoneCopies
 
 /// Collects the node's status from its components, and its problems from the registry.
 final class NodeStatusSource: StatusSource {
@@ -25,6 +26,7 @@ final class NodeStatusSource: StatusSource {
     private let hostedSpace: HostedSpace
     private let upstreams: Mutex<ActiveUpstreams>
     private let cluster: ClusterRuntime?
+    private let survey: SiteSurvey?
     private let fleet: FleetComponents
     private let registry: ProblemRegistry
     private let name: String?
@@ -47,6 +49,8 @@ final class NodeStatusSource: StatusSource {
         hostedSpace = persistent.hosting.space
         upstreams = Mutex(serving.upstreams)
         cluster = persistent.cluster
+        survey = persistent.survey
+        survey?.setHeldBlobs { [pins = fleet.pins] in try await ZoneComponents.heldBlobs(pins) }
         self.fleet = fleet
         registry = output.problems
         name = serving.configuration.node.shownName
@@ -68,7 +72,9 @@ final class NodeStatusSource: StatusSource {
 
     /// Reads the status periodically until the task is cancelled, so that problems get their start times and alarms.
     func run() async {
+        async let surveying: Void? = survey?.run()
         await PeriodicTask.run(every: Self.probeInterval, starting: .afterInterval) { _ = await summary() }
+        await surveying
     }
 
     /// Reports the node as not ready from now on, so that load balancers stop sending requests to it.
@@ -84,10 +90,17 @@ final class NodeStatusSource: StatusSource {
 
     func alarmsSeen(until time: String) { registry.acknowledge(until: time) }
 
-    func status() async -> NodeStatus {
+    func status() async -> NodeStatus { await status(with: nil) }
+
+    func statusWithSite() async -> NodeStatus { await status(with: survey) }
+
+    private func status(with survey: SiteSurvey?) async -> NodeStatus {
         async let survival = cluster?.survival()
+        async let figures = survey?.figures()
         var status = await details(hosting: await health.report())
         status.survival = await survival
+        status.offline = await figures?.offline
+        status.siteTraffic = await figures?.traffic
         return await addingProblems(to: status)
     }
 

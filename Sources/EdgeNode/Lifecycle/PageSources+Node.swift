@@ -11,6 +11,7 @@ import PullThrough
 import Replication
 import StatusUI
 import Support
+import ZoneCopies
 
 extension PageSources {
     init(_ configuration: NodeConfiguration, _ persistent: PersistentComponents, _ fleet: FleetComponents) {
@@ -25,6 +26,7 @@ extension PageSources {
         clientNodes = { [service = fleet.service] in
             await service.clientNodesOfCluster(includesOtherZones: false)
         }
+        siteContents = { [survey = persistent.survey] in survey?.recentItems ?? [] }
         keyPin = {
             guard configuration.tls == nil else { return nil }
             return try? await DataDirectory.threads.get().run {

@@ -37,6 +37,7 @@ import Support
 import Upstream
 import Vulnerabilities
 import Webhooks
+import ZoneCopies
 
 /// The components that last for the node's whole run, across configuration reloads.
 struct PersistentComponents: Sendable {
@@ -73,6 +74,8 @@ struct PersistentComponents: Sendable {
     let siteNodes: SiteNodes?
     let clientAuthority: ClientNodeAuthority
     let completer: ImageCompleter
+    /// Nil on a client node, whose store is no part of its site.
+    let survey: SiteSurvey?
 
     var store: ChunkStore { coordinator.store }
     /// The prefix of the node's key, by which other nodes identify it.
@@ -337,7 +340,10 @@ struct ServingComponents: Sendable {
                 }, tagConflicts: service.tagConflictNotes(at:)),
             SettingsRoutes.handlers(enrollment, reports: service.reports(ofSites:)),
             DiagnosticRoutes.handlers(service),
-            ContentRoutes.handlers(contents, access: access),
+            ContentRoutes.handlers(
+                contents,
+                site: SiteContents(persistent.survey, coordinator: persistent.coordinator, names: parser),
+                access: access),
             PinRoutes.handlers(pinStore(fleet), peers: peersReport, access: access),
         ]
         return Array(groups.joined())

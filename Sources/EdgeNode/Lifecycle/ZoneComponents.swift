@@ -43,6 +43,7 @@ struct ZoneComponents: Sendable {
             served: { [front = persistent.metrics.front] in (front.hits.total, front.bytes.total) },
             heldBlobs: { try await Self.heldBlobs(pins) })
         cluster.report(from: SurvivalSurvey(view: view, heldBlobs: host.heldBlobs))
+        persistent.survey?.join(view)
         copier = ZoneCopier(
             coordinator: persistent.coordinator, network: cluster.network, view: view, eviction: eviction,
             host: host, logger: logger)
@@ -67,7 +68,7 @@ struct ZoneComponents: Sendable {
     }
 
     /// Returns the blobs that rollouts and `[keep]` hold. They decide for themselves which nodes store them.
-    private static func heldBlobs(_ pins: ManagedPins) async throws -> Set<Digest> {
+    static func heldBlobs(_ pins: ManagedPins) async throws -> Set<Digest> {
         var references: [Reference] = []
         for hold in try await pins.holds() {
             switch hold.owner {

@@ -35,11 +35,29 @@ package enum ContentRoutes {
         response: .json(.readable.withNewline), failures: failures, timeout: .seconds(120),
         audit: .changesNothing)
 
+    package static let listSite = OperatorRoute<ContentQuery, OfflineListing>(
+        .get, "/api/v1/contents/site", summary: "lists what the site can serve offline",
+        access: .statusReaders,
+        request: .init(encode: { OutgoingRequest(query: $0.fields) }, decode: { try ContentQuery($0.query) }),
+        response: .json(.readable.withNewline), failures: siteFailures, timeout: .seconds(120),
+        audit: .changesNothing)
+
+    package static let checkSite = OperatorRoute<OfflineQuestion, OfflineAnswer>(
+        .post, "/api/v1/contents/site", summary: "checks named content", access: .statusReaders,
+        request: .json(), response: .json(.readable.withNewline), failures: siteFailures,
+        timeout: .seconds(120), audit: .changesNothing)
+
+    private static let siteFailures = FailureFormat.text([.usage: 400, .unavailable: 503]).distinguishing([
+        400
+    ])
+
     private static let failures = FailureFormat.text(
         [.usage: 400, .noPermission: 403], types: [(HostingRefusal.self, 403)]
     ).distinguishing([400, 403])
 
-    package static func handlers(_ contents: StoreContents, access: AccessRules) -> [OperatorHandler] {
+    package static func handlers(_ contents: StoreContents, site: SiteContents, access: AccessRules)
+        -> [OperatorHandler]
+    {
         [
             list.handler { request, caller in
                 let viewer = await StatusViewer(caller.request, access, admission: caller.admission)
@@ -59,7 +77,17 @@ package enum ContentRoutes {
             },
             explain.handler { name, caller in
                 let viewer = await StatusViewer(caller.request, access, admission: caller.admission)
-                return try await contents.account(of: name, for: viewer)
+                var account = try await contents.account(of: name, for: viewer)
+                account.offline = await site.item(of: try await contents.target(named: name), for: viewer)
+                return account
+            },
+            listSite.handler { query, caller in
+                try await site.list(
+                    query, for: await StatusViewer(caller.request, access, admission: caller.admission))
+            },
+            checkSite.handler { question, caller in
+                let viewer = await StatusViewer(caller.request, access, admission: caller.admission)
+                return try await site.answer(question, for: viewer)
             },
         ]
     }

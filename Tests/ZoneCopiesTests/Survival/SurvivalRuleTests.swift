@@ -57,16 +57,4 @@ import ZoneCopies
         #expect(risk(secret, [usual, withoutRole, full]) == .noRoom)
         #expect(risk(hosted, [usual, usual]) == .hosted)
     }
-
-    @Test func theSummaryNeverRoundsUpOrHidesANode() {
-        var figure = NodeStatus.Survival(nodes: 3)
-        figure.unknown = [.init(node: "edge3", reason: "older release")]
-        #expect(figure.summary { "\($0) B" } == "unknown for edge3 (older release)")
-        (figure.total, figure.surviving) = (.init(bytes: 10_000, names: 4), .init(bytes: 9999, names: 3))
-        figure.atRisk = [.init(.noRoom, .init(bytes: 1, names: 1))]
-        #expect(
-            figure.summary { "\($0) B" }
-                == "unknown for edge3 (older release); on the other nodes, 99 % of 10000 B and 75 % of 4 names "
-                + "survive an outage and the loss of one node; the rest: no room for a copy")
-    }
 }

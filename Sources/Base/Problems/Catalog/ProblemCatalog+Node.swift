@@ -2,7 +2,8 @@ extension ProblemCatalog {
     static let node = Section(
         title: "The node and its store",
         codes: [
-            .nodeStopping, .storeUnreadable, .storeNotWritable, .cachedContentCorrupt, .replicaCorrupt,
+            .nodeStopping, .storeUnreadable, .storeNotWritable, .contentUnavailableOffline,
+            .cachedContentCorrupt, .replicaCorrupt,
             .replicaCorruptPeersAway, .onlyReplicaCorrupt, .queuedPushCorrupt, .uploadCorrupt, .standalone,
             .standaloneJoinFailed, .standaloneWrongKey, .nodeKeyShared, .peerKeyShared,
             .clusterCertificateExpiring, .tlsCertificateExpiring, .tlsCertificateExpired,
@@ -55,6 +56,14 @@ extension ProblemCode {
             wait until the registry has recovered, or give the node a login for it in [[registry.upstream]]; to pass \
             the refusal on to clients, set registry.serve_when_refused = false
             """)
+
+    package static let contentUnavailableOffline = ProblemCode(
+        "content_unavailable_offline", .warning,
+        summary: "images or modules in use cannot be pulled offline",
+        text: "content in use cannot be pulled offline: {names}",
+        remedy:
+            "raise store.capacity if the stores are full, and while the upstream is reachable, run {commands}"
+    )
 
     // MARK: corrupt content
 

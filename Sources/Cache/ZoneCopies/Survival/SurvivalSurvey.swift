@@ -76,7 +76,7 @@ package final class SurvivalSurvey: Sendable {
         let gossip = view.network.gossip
         let names =
             [gossip.certifiedRecord.record.name ?? "this node"]
-            + neighbors.map { $0.member.name ?? "\($0.member.endpoint)" }
+            + neighbors.map { $0.member.label }
         var figure = NodeStatus.Survival(nodes: 1 + neighbors.count { $0.locality == .local })
         var (shares, isFinal): ([SurvivalShare], Bool) = ([], isSettled)
         for (name, answer) in zip(names, [await own.map(Answer.share) ?? .counting] + answers) {

@@ -26,3 +26,8 @@ package struct Neighbor: Hashable, Sendable {
         self.room = room
     }
 }
+
+extension MemberView {
+    /// The member's name, or its address if it has none.
+    var label: String { name ?? "\(endpoint)" }
+}

@@ -46,6 +46,8 @@ package enum ProfileRequest: Hashable, Sendable {
     case padding(Int)
     /// Asks for the receiver's share of the survival figure.
     case survival
+    /// Asks for the receiver's holdings from an offset. `known` is the version that the caller has, or 0.
+    case holdings(known: UInt64, offset: Int)
 
     static let paddingLimit = 1 << 20
 
@@ -56,6 +58,7 @@ package enum ProfileRequest: Hashable, Sendable {
         case 1: self = .exchange(try StoreDeclaration(from: &reader))
         case 2: self = .padding(Int(try reader.readNumber(limit: UInt64(Self.paddingLimit))))
         case 3: self = .survival
+        case 4: self = .holdings(known: try reader.read(), offset: try reader.readCount(limit: 1 << 30))
         default: return nil
         }
     }
@@ -68,6 +71,11 @@ package enum ProfileRequest: Hashable, Sendable {
             writer.writeNumber(size)
             return [2] + writer.bytes
         case .survival: return [3]
+        case .holdings(let known, let offset):
+            var writer = WireWriter()
+            writer.write(known)
+            writer.writeNumber(offset)
+            return [4] + writer.bytes
         }
     }
 }

@@ -12,6 +12,7 @@ internal import Synchronization
 package final class ZoneView: Sendable {
     /// Returns this node's room for copies, or nil if it accepts none.
     package typealias RoomSource = @Sendable () async -> CopyRoom?
+    typealias HoldingsSource = @Sendable (_ known: UInt64, _ offset: Int, PeerIdentity) async -> PeerReply
 
     private struct State {
         var rule: CopyRule
@@ -24,6 +25,7 @@ package final class ZoneView: Sendable {
         var observers: [@Sendable () -> Void] = []
         var room: RoomSource?
         var survival: (@Sendable () async -> PeerReply)?
+        var holdings: HoldingsSource?
     }
 
     /// The number of IDs that are looked up in one turn of the gossip loop.
@@ -103,6 +105,10 @@ package final class ZoneView: Sendable {
 
     func setSurvivalSource(_ source: @escaping @Sendable () async -> PeerReply) {
         state.withLock { $0.survival = source }
+    }
+
+    func setHoldingsSource(_ source: @escaping HoldingsSource) {
+        state.withLock { $0.holdings = source }
     }
 
     /// Calls `handler` whenever the zone's members, their profiles or their inventories have changed. It may
@@ -201,7 +207,7 @@ package final class ZoneView: Sendable {
                 _ = try? await isStale.wait(within: wake - .now) { $0 }
             }
         }
-        state.withLock { ($0.observers, $0.room, $0.survival) = ([], nil, nil) }
+        state.withLock { ($0.observers, $0.room, $0.survival, $0.holdings) = ([], nil, nil, nil) }
     }
 
     private var members: [MemberView] {
@@ -345,6 +351,8 @@ package final class ZoneView: Sendable {
             return .ok(await declaration().encoded)
         case .padding(let size): return .ok([UInt8](repeating: 0, count: size))
         case .survival: return await state.withLock { $0.survival }?() ?? .busy(1000)
+        case .holdings(let known, let offset):
+            return await state.withLock { $0.holdings }?(known, offset, peer) ?? .busy(1000)
         case nil: return .unsupported
         }
     }

@@ -36,6 +36,8 @@ package struct DataDirectory: Sendable {
     package var firstSeen: String { path + "/first-seen" }
     /// The traffic history of the last 30 days.
     package var history: String { path + "/history" }
+    /// The module zips that the store has lost, and the manifests that tags have pointed at.
+    package var nameHistory: String { path + "/name-history" }
     /// The names learned from parents and peers.
     package var names: String { path + "/names.json" }
     /// The credentials for pushes that are queued for their upstream registry.

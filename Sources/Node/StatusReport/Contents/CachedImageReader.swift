@@ -94,7 +94,7 @@ struct CachedImageReader {
 
 extension Platform {
     /// The name in a listing. Nil for `unknown`, which marks entries such as BuildKit's attestations.
-    fileprivate var label: String? {
+    package var label: String? {
         // These values come from the image's author and are shown on terminals.
         func printable(_ text: String) -> String? {
             text.utf8.count <= 32

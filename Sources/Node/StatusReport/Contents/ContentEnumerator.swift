@@ -190,14 +190,14 @@ struct ContentFilter: Sendable {
 
     /// - Parameter stored: the reference name in the store, against which pins are matched.
     func matches(_ name: String, stored: String, _ access: Visibility, _ used: Date) -> Bool {
+        matches(name, access, used) && (!query.onlyPinned || isPinned(stored))
+    }
+
+    func matches(_ name: String, _ access: Visibility, _ used: Date) -> Bool {
         if access == .private, !query.includesPrivate { return false }
         if let unusedSince, used > unusedSince { return false }
-        if !query.names.isEmpty, !parts.contains(where: { Self.contains($0, in: name) }),
-            !patterns.contains(where: { $0.matches(name) })
-        {
-            return false
-        }
-        return !query.onlyPinned || isPinned(stored)
+        return query.names.isEmpty || parts.contains { Self.contains($0, in: name) }
+            || patterns.contains { $0.matches(name) }
     }
 
     private static func contains(_ part: [UInt8], in name: String) -> Bool {

@@ -44,6 +44,8 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
 
     // Only a running node sets the following fields.
 
+    /// Whether the site can serve an image or a module version without its upstreams.
+    package var offline: OfflineItem?
     /// The users that the access rules allow to pull the content.
     package var audience: [String] = []
     /// The reason why the content is denied to all clients.
@@ -72,7 +74,7 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
         case name, complete
         case cached = "held"
         case digest, bytes, platforms, origin, fetched, checked, proof, pins, holds, audience
-        case denial, sources, fetches, holders, node, failures, deleted
+        case denial, sources, fetches, holders, node, failures, deleted, offline
         case partialHolders = "partial_holders"
         case `private`
         case heldCount = "held_count"

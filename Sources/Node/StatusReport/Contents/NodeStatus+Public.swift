@@ -29,8 +29,10 @@ extension NodeStatus {
         }
         view.hosted = hosted?.publicView
         view.peers = peers?.map(\.publicView)
-        // This consists of numbers, node names and fixed messages.
+        // These consist of numbers, node names and fixed messages.
         view.survival = survival
+        view.offline = offline
+        view.siteTraffic = siteTraffic
         view.warming = warming?.map(\.publicView)
         view.site = site.map { site in
             Site(

@@ -58,6 +58,11 @@ package struct StatusViewer: Sendable {
         return await sees(resource, isPrivate: isPrivate)
     }
 
+    package func sees(_ item: OfflineItem) async -> Bool {
+        await sees(
+            name: (item.kind == .image ? Repository.prefix : "go/") + item.name, isPrivate: item.isPrivate)
+    }
+
     /// Returns the items that the caller may see.
     package func visible(_ items: [ContentItem]) async -> [ContentItem] {
         var visible: [ContentItem] = []

@@ -1,5 +1,3 @@
-import Support
-
 extension NodeStatus {
     /// How much of the site's content survives an outage together with the loss of any one node. The site is this
     /// node and the live members of its zone that are on its LAN (Sources/Cache/copies.md).
@@ -75,29 +73,5 @@ extension NodeStatus {
         package init(nodes: Int) { self.nodes = nodes }
 
         package var isKnown: Bool { unknown.isEmpty && total != nil }
-
-        /// The figure and the reasons for what it lacks, in one line.
-        package func summary(size: (Int64) -> String) -> String {
-            var parts: [String] = []
-            if !unknown.isEmpty {
-                let shown = unknown.prefix(3).map { "\($0.node) (\($0.reason))" }.joined(separator: ", ")
-                parts.append(
-                    "unknown for \(shown)" + (unknown.count > 3 ? " and \(unknown.count - 3) more" : ""))
-            }
-            if let total, let surviving, total.names > 0 {
-                let share = { (part: Int64, whole: Int64) in
-                    "\(part >= whole ? 100 : min(Int(Double(max(part, 0)) * 100 / Double(max(whole, 1))), 99)) %"
-                }
-                parts.append(
-                    (unknown.isEmpty ? "" : "on the other nodes, ")
-                        + "\(share(surviving.bytes, total.bytes)) of \(size(total.bytes)) and "
-                        + "\(share(surviving.names, total.names)) of \(pluralize(total.names, "name")) "
-                        + "survive an outage and the loss of one node")
-            } else if unknown.isEmpty {
-                parts.append("the site has no content yet")
-            }
-            if !atRisk.isEmpty { parts.append("the rest: " + atRisk.map(\.words).joined(separator: ", ")) }
-            return parts.joined(separator: "; ")
-        }
     }
 }

@@ -32,6 +32,10 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     public var peers: [Peer]?
     /// Nil if the node is not in a cluster.
     package var survival: Survival?
+    /// Nil on a client node, and from release 0.6.0 and earlier.
+    package var offline: Offline?
+    /// Nil if the node is not in a cluster or is still counting.
+    package var siteTraffic: SiteTraffic?
     /// The lists that are prefetched on a schedule, or nil if there are none.
     public var warming: [Warming]?
     /// The rollouts that target this node's site, or nil if there are none.
@@ -293,6 +297,8 @@ public struct NodeStatus: Sendable, Codable, Equatable {
 /// Provides the node's status. It is implemented by a type that can see all components.
 public protocol StatusSource: Sendable {
     func status() async -> NodeStatus
+    /// Returns the status with the figures that need the holdings of the whole site.
+    func statusWithSite() async -> NodeStatus
     /// Returns a status that may omit slow parts on which readiness does not depend.
     func readiness() async -> NodeStatus
     /// Clears the alarms up to a time.
@@ -301,6 +307,7 @@ public protocol StatusSource: Sendable {
 }
 
 extension StatusSource {
+    public func statusWithSite() async -> NodeStatus { await status() }
     public func readiness() async -> NodeStatus { await status() }
     public func alarmsSeen(until time: String) {}
 }

@@ -1,4 +1,5 @@
 import FleetModel
+import StatusReport
 
 /// The facts that the pages get from components in higher layers.
 package struct PageSources: Sendable {
@@ -6,6 +7,8 @@ package struct PageSources: Sendable {
     package var machines: @Sendable (_ site: String) -> MachineList? = { _ in nil }
     /// The client nodes of the members in this node's zone.
     package var clientNodes: @Sendable () async -> MachineList = { MachineList() }
+    /// The site's images and modules, as the status has just counted them.
+    package var siteContents: @Sendable () -> [OfflineItem] = { [] }
     /// The fingerprint of the node's TLS key, if its certificate is from the built-in CA.
     package var keyPin: @Sendable () async -> String? = { nil }
     /// Returns seconds since 1970, or nil if the image is not hosted here. The reference is a tag or a digest.

@@ -6,7 +6,8 @@ extension StatusPage {
     var state: (isWell: Bool, headline: String, problems: [String]) {
         let node = report.node
         let problems = node.listedProblems
-        let lines = problems.map { $0.isError ? "\($0)" : "Warning: \($0)" }
+        var lines = problems.map { $0.isError ? "\($0)" : "Warning: \($0)" }
+        if let members = node.deadMembersSummary { lines.append("Members: \(members).") }
         guard node.notReadyBecause == nil else { return (false, "Not ready.", lines) }
         let hasErrors = problems.contains(where: \.isError)
         let asked = node.upstreams.filter(\.isAsked)

@@ -18,6 +18,8 @@ struct StatusPage {
         var order = Table.Order()
         var cluster: ClusterMap?
         var clientNodes = MachineList()
+        /// The first images and modules in use that are not safe, as far as the viewer may see them.
+        var atRisk: [OfflineItem] = []
     }
 
     let report: NodeStatusReport
@@ -52,11 +54,11 @@ struct StatusPage {
             \(SitePage.failedPulls(node.site?.failedPulls ?? []))\
             \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
             \(Markup.section("Services", checks))\
-            \(Markup.section("Copies", survival))\
+            \(Markup.section("Offline", offline))\
             \(Markup.section("Cluster", extras.cluster.map { ClusterDrawing(map: $0).html } ?? ""))\
             \(Markup.section("Nodes", peers))\
             \(Markup.section("Client nodes", clientNodes))\
-            <div class="cards">\(traffic)\(store)</div>
+            <div class="cards">\(siteTraffic)\(traffic)\(store)</div>
             \(Markup.section("Hosted content", hosted))\
             \(Markup.section("Active downloads", Table.downloads(node.inFlight, in: .page).html))\
             \(Markup.section("Prefetch", warming))\
@@ -70,20 +72,24 @@ struct StatusPage {
         (report.node.checks ?? []).map { "<p>\(Markup.escaped("\($0.name): \($0.summary)"))</p>" }.joined()
     }
 
-    private var survival: String {
-        guard let survival = report.node.survival else { return "" }
-        let summary = survival.summary(size: Markup.bytes)
-        let table = Table(
-            survival.atRisk, in: .page,
-            [
-                .plain("at risk") { $0.words }, .plain("bytes") { Markup.bytes($0.bytes) },
-                .plain("names") { "\($0.names)" },
-            ])
-        return "<p>\(Markup.escaped(summary.prefix(1).uppercased() + summary.dropFirst())).</p>"
-            + table.html
+    private var offline: String {
+        guard let offline = report.node.offline else { return "" }
+        var lines = [offline.summary]
+        if let survival = report.node.survival { lines.append("Copies: \(offline.copiesSummary(survival)).") }
+        return lines.map { "<p>\(Markup.escaped($0))</p>" }.joined()
+            + Table.offline(extras.atRisk, now: extras.now, in: .page).html
     }
 
     // MARK: statistics
+
+    private var siteTraffic: String {
+        // A head office shows the saving of its fleet instead.
+        guard let site = report.node.siteTraffic, !fleet.showsSavings else { return "" }
+        return """
+            <article><h2>Whole site</h2><p>Saved: \(Markup.escaped(site.summary(size: Markup.bytes))).</p>
+            <p class="soft">Each node counts since its startup. The other figures are this node's.</p></article>
+            """
+    }
 
     private var traffic: String {
         guard let history = extras.history else { return sinceStart }

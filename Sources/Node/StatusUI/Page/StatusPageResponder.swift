@@ -88,8 +88,19 @@ struct StatusPageResponder: Responder {
             fleet: viewer.view(of: fleet()), order: Table.Order(fields),
             cluster: sources.zone.flatMap {
                 ClusterMap(report, zone: $0, showsZone: viewer.isLoggedIn, responseTime: sources.responseTime)
-            }, clientNodes: viewer.view(of: await sources.clientNodes()))
+            }, clientNodes: viewer.view(of: await sources.clientNodes()), atRisk: await atRisk(for: viewer))
         return StatusPage(report, extras).page
+    }
+
+    /// Returns the first content in use that cannot be pulled offline, and then content that depends on one node.
+    private func atRisk(for viewer: StatusViewer) async -> [OfflineItem] {
+        let items = sources.siteContents().filter { $0.isInUse && $0.state != .safe }
+        var shown: [OfflineItem] = []
+        for item in items.filter({ !$0.state.isPullable }) + items.filter(\.state.isPullable)
+        where shown.count < Self.few {
+            if await viewer.sees(item) { shown.append(item) }
+        }
+        return shown
     }
 
     private func page(ofRollout name: String, _ fields: QueryFields, for viewer: StatusViewer)

@@ -42,7 +42,7 @@ public enum StatusResponders {
     package static func report(
         of source: any StatusSource, _ metrics: Metrics, for viewer: StatusViewer
     ) async -> NodeStatusReport {
-        NodeStatusReport(node: await source.status().view(for: viewer), metrics: metrics)
+        NodeStatusReport(node: await source.statusWithSite().view(for: viewer), metrics: metrics)
     }
 
     /// Responds with the result of `make` if the caller may see the node's status.

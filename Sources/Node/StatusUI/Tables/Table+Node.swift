@@ -111,6 +111,22 @@ extension Table {
         return Table(items, id: id, in: form, columns)
     }
 
+    package static func offline(_ items: [OfflineItem], now: Int64, in form: Form) -> Table {
+        typealias ItemColumn = Column<OfflineItem>
+        let columns = [
+            ItemColumn.plain("name") { $0.name },
+            ItemColumn("offline") { Cell($0.state.rawValue, tone: $0.state.isPullable ? nil : .warn) },
+            ItemColumn("platforms", only: .text) {
+                Cell($0.kind == .module ? "module" : $0.platforms.joined(separator: ","))
+            },
+            ItemColumn.plain("last used") { item in
+                item.lastUsed.map { roughAge(seconds: max(0, now - Int64($0.timeIntervalSince1970))) } ?? "-"
+            },
+            ItemColumn.plain("reason") { $0.explanation },
+        ]
+        return Table(items, in: form, columns)
+    }
+
     package static func scan(_ report: ScanReport, in form: Form) -> Table {
         let vulnerabilities = 3
         let columns = ScanReport.columns.enumerated().map { index, heading in
