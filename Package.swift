@@ -64,6 +64,7 @@ let base: [Target] = [
     .systemLibrary(name: "CLibYAML", providers: [.apt(["libyaml-dev"])]),
     .systemLibrary(name: "CLinux"),
     .systemLibrary(name: "CHeap"),
+    .target(name: "CCrashReport"),
     .target(name: "CCryptoSetup", dependencies: ["CCipher"]),
     .target(name: "CTOMLParser"),
     .target(name: "CVersion"),
@@ -441,6 +442,7 @@ let topLevel: [Target] = [
             "ObjectStorage", "BucketStore", "CCryptoSetup", "CHeap", "CVersion", "ArgumentParser",
             "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "FeatureSettings", "FleetSiteJoin",
             "FleetPack", "FleetPlan", "NIOSSL", "ZoneCopies", "CopyPlacement",
+            "CCrashReport", "NIOHTTP1",
         ], compact),
 ]
 

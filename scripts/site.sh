@@ -35,8 +35,15 @@ edgenode() {
     inside "$name" env ${clocks[$name]:-} "${programs[$name]:-$EDGENODE}" "$@" --config "$work/node$name.toml"
 }
 
-# run_node N
-run_node() { edgenode "$1" run >>"$work/node$1.log" 2>&1 & }
+# run_node N: the scripts send only SIGKILL and SIGTERM, so the test runner is told of any other signal that ends the node.
+run_node() {
+    {
+        edgenode "$1" run || case $? in
+            137 | 143) ;;
+            129 | 1[3-5]?) echo "node $1 died of SIG$(kill -l $?), which no test sent" >>"${CRASH_REPORT_FILE:-/dev/stderr}" ;;
+        esac
+    } >>"$work/node$1.log" 2>&1 &
+}
 
 # end_node N: kills whatever runs on node N's machine, and returns when it is gone: its ports are free then.
 end_node() {

@@ -9,11 +9,14 @@ import threading
 import time
 from dataclasses import dataclass
 
+import crash_reports
 from suite_results import Results, read_results
 from suite_sources import Source
 
 # The seconds that a stopped suite has to remove its namespaces, mounts and files.
 CLEANUP_SECONDS = 20
+# The summary of a run shows this many lines of a crash report, and the suite's output has all of them.
+CRASH_LINES = 20
 
 
 @dataclass(frozen=True)
@@ -42,10 +45,13 @@ class SuiteProcesses:
         with (
             tempfile.NamedTemporaryFile("r", prefix="edgenode-events-", encoding="utf-8", errors="replace") as events,
             tempfile.TemporaryFile("a+", encoding="utf-8", errors="replace") as log,
+            tempfile.NamedTemporaryFile("r", prefix="edgenode-crashes-", encoding="utf-8", errors="replace") as crashes,
         ):
+            # Some nodes run as other users.
+            os.chmod(crashes.name, 0o622)
             start = time.monotonic()
             process = subprocess.Popen(
-                source.command(tests, events.name), env=source.environment,
+                source.command(tests, events.name), env=source.environment | {crash_reports.VARIABLE: crashes.name},
                 stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT, start_new_session=True,
             )
             ended = threading.Event()
@@ -77,4 +83,8 @@ class SuiteProcesses:
             output += f"\n{suite} ended with status {process.returncode}\n"
             lines = source.events(tests, events, process.returncode) if earlier_events is None else earlier_events
             results = read_results(suite, tests, lines, None if was_stopped else process.returncode, output)
+            if report := crashes.read():
+                report = crash_reports.symbolize(report, source.environment.get("EDGENODE"))
+                output += f"\n{report}\n"
+                results.failed[suite] = "\n".join(report.splitlines()[:CRASH_LINES])
         return Run(output, results, seconds, usage.ru_utime + usage.ru_stime)

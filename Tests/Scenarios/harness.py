@@ -12,6 +12,8 @@ import unittest
 from collections import namedtuple
 from pathlib import Path
 
+from crashes import REPORTING, WatchedProcess
+
 PROGRAM = os.environ["EDGENODE"]
 ROOT = Path(__file__).resolve().parents[2]
 Reply = namedtuple("Reply", "status headers body")
@@ -58,6 +60,7 @@ class Node:
             "SWIFT_BACKTRACE": "enable=no",
             "EDGENODE_NODE_LISTEN": "127.0.0.1:0",
             "EDGENODE_STORE_RESERVED_FREE": "0",
+            **REPORTING,
         }
 
     def write(self, name, text):
@@ -88,14 +91,15 @@ class Node:
         assert not check or result.returncode == 0, result.stderr
         return result
 
-    def start(self):
+    def spawn(self):
+        """Runs the node, and does not wait until it serves."""
+        if self.process:
+            self.process.check()
         with open(self.folder / "log", "w") as log:
-            self.process = subprocess.Popen(
-                [self.program, "run", "--config", self.folder / "cluster.toml"],
-                env=self.environment,
-                stdout=log,
-                stderr=log,
-            )
+            self.process = WatchedProcess([self.program, "run", "--config", self.folder / "cluster.toml"], log, env=self.environment)
+
+    def start(self):
+        self.spawn()
 
         def port():
             assert self.process.poll() is None, self.log
@@ -105,8 +109,7 @@ class Node:
 
     def stop(self):
         if self.process:
-            self.process.kill()
-            self.process.wait()
+            self.process.stop()
 
     @property
     def log(self):

@@ -10,6 +10,7 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from crashes import check_log
 from harness import ROOT, Reply, wait_until
 
 TOOLS = ROOT / ".cache/kubernetes"
@@ -49,7 +50,7 @@ class Host:
 
     def __init__(self, directory, name, address, debian="trixie"):
         self.directory, self.name, self.address = directory, name, address
-        self.init, self.cgroups = None, []
+        self.init, self.pid, self.cgroups = None, "", []
         self.environment = {
             "PATH": f"{TOOLS}/{debian}/usr/bin:{TOOLS}/conda/bin:/usr/sbin:/usr/bin:/sbin:/bin",
             "HOME": str(directory),
@@ -88,10 +89,14 @@ class Host:
 
     def power_off(self):
         """Kills all processes at once. Unlike in a real power cut, unsynced writes survive."""
+        logs = ""
         if self.init:
+            # A line of a container's log starts with a time, a stream and a flag.
+            logs = self.attempt("grep -rh -A64 ' crashed: SIG' /var/log/pods | cut -d ' ' -f 4-").stdout
             self.init.communicate(timeout=120)
         wait_until(lambda: all(map(remove_cgroup, self.cgroups)), f"the processes of {self.name} end")
         self.init, self.cgroups = None, []
+        check_log(logs)
 
     def start(self, name, command):
         """Starts a daemon that logs to HOST-NAME.log."""

@@ -10,6 +10,7 @@ import tempfile
 import uuid
 from pathlib import Path
 
+from crashes import check_log
 from harness import PROGRAM, ROOT, wait_until
 from requirements import LATEST
 
@@ -82,7 +83,7 @@ class Machine:
         unified = next(line.split()[1] for line in Path("/proc/mounts").read_text().splitlines() if line.split()[2] == "cgroup2")
         own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2].strip()
         self.group = Path(unified + own) / f"edgenode-test-{uuid.uuid4().hex}"
-        self.disk = ""
+        self.disk, self.pid = "", None
         if has_disk:
             self.disk = case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")) + "/disk"
             subprocess.run(["/usr/sbin/mkfs.ext4", "-q", "-Elazy_journal_init", self.disk, "8G"], check=True, stdout=subprocess.DEVNULL)
@@ -115,8 +116,16 @@ class Machine:
         return next((pid for pid in children if Path(f"/proc/{pid}/comm").read_text() == "systemd\n"), None)
 
     def stop(self):
+        """Fails if the journal shows that a node has crashed."""
         if not self.group.exists():
             return
+        try:
+            if self.pid and self.process.poll() is None:
+                self.run("journalctl --quiet --output cat --unit 'edgenode*'", check=False, timeout=60)
+        finally:
+            self.kill()
+
+    def kill(self):
         self.process.send_signal(signal.SIGKILL)
         self.process.wait()
         wait_until(lambda: "populated 0" in (self.group / "cgroup.events").read_text(), "the machine stops")
@@ -128,7 +137,7 @@ class Machine:
         descriptor = os.open(f"/proc/{self.pid}/root/disk", os.O_RDONLY)
         fcntl.ioctl(descriptor, EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH)
         os.close(descriptor)
-        self.stop()
+        self.kill()
         wait_until(lambda: not subprocess.check_output(["/usr/sbin/losetup", "--associated", self.disk]), "the disk is released")
 
     def connect(self, other):
@@ -154,9 +163,10 @@ class Machine:
         return Path(f"/proc/{self.pid}/root/tmp/{name}").read_bytes()
 
     def run(self, script, stdin="", check=True, timeout=300):
-        """Runs commands as root in /tmp without a terminal, and returns their output."""
+        """Runs commands as root in /tmp without a terminal, and returns their output. Fails if that has a crash report."""
         words = ["nsenter", "-t", self.pid, "-m", "-p", "-n", "-u", "-i", "bash", "-eo", "pipefail", "-c", f"cd /tmp\n{script}"]
         variables = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive"}
         result = subprocess.run(words, env=variables, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=timeout, check=False)
+        check_log(result.stdout)
         assert not check or result.returncode == 0, f"{script}\n{result.stdout}"
         return result.stdout

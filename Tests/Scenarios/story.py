@@ -11,12 +11,12 @@ import os
 import re
 import secrets
 import shutil
-import subprocess
 import tempfile
 import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from crashes import REPORTING, WatchedProcess
 from demo.link import Link
 from story_clients import CACHE, GO_RELEASE, ROOT, build, package, run, skopeo, unpack
 
@@ -33,7 +33,7 @@ class Program:
 
     def __init__(self, words: Sequence[str | Path], log: Path, ready: str, cleanup: contextlib.ExitStack) -> None:
         with log.open("w") as file:
-            self.process = subprocess.Popen(words, stdout=file, stderr=file, env={"PATH": "/usr/bin:/bin"})
+            self.process = WatchedProcess(words, file, env={"PATH": "/usr/bin:/bin", **REPORTING})
         cleanup.callback(self.stop)
         deadline = time.monotonic() + 120
         while not (found := re.search(ready, log.read_text())):
@@ -43,8 +43,7 @@ class Program:
         self.announcement = found[1]
 
     def stop(self) -> None:
-        self.process.kill()
-        self.process.wait()
+        self.process.stop()
 
 
 class Node(Program):

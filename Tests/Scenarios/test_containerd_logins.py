@@ -6,6 +6,7 @@ import subprocess
 import tomllib
 from urllib.parse import parse_qs
 
+from crashes import WatchedProcess
 from harness import PROGRAM, ROOT, wait_until
 from networks import isolate
 from ports import free_port
@@ -42,7 +43,7 @@ class Machine:
         self.options = [f"--hosts-dir={self.hosts}", f"--mirror=http://127.0.0.1:{self.port}"]
         command = [PROGRAM, "kubernetes", "watch-containerd", f"--config-dir={self.files.folder}", f"--shared-dir={self.shared}", *self.options]
         with open(self.files.folder / "log", "w") as log:
-            self.files.process = subprocess.Popen(command, env=self.files.environment, stdout=log, stderr=log)
+            self.files.process = WatchedProcess(command, log, env=self.files.environment)
         wait_until((self.shared / "report.json").exists, "the sidecar reports")
 
     def section(self):

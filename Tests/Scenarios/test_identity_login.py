@@ -13,6 +13,7 @@ from http.cookiejar import CookieJar
 from urllib.error import HTTPError
 
 from cluster import alive_peers
+from crashes import REPORTING
 from harness import PROGRAM, ROOT, basic, token, token_table, wait_until
 from identity_provider import (
     ROOT_TOKEN,
@@ -51,7 +52,7 @@ def visit(opener, request, data=None):
 class LoginScenario(IdentityScenario):
     def setUp(self):
         self.home = self.node().folder
-        self.environment = {"PATH": f"{self.home}:/usr/bin:/bin", "HOME": str(self.home)}
+        self.environment = {"PATH": f"{self.home}:/usr/bin:/bin", "HOME": str(self.home), **REPORTING}
         (self.home / "docker-credential-edgenode").symlink_to(PROGRAM)
         (self.home / "edgenode").symlink_to(PROGRAM)
 
@@ -307,7 +308,7 @@ class RealClients(LoginScenario):
         if "IN_NAMESPACE" not in os.environ:
             # Real clients get a network that has only loopback.
             words = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", sys.executable, "-B", "-m", "unittest", self.id()]
-            self.environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "IN_NAMESPACE": "1", "PYTHONPATH": os.path.dirname(__file__), "EDGENODE": PROGRAM}
+            self.environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "IN_NAMESPACE": "1", "PYTHONPATH": os.path.dirname(__file__), "EDGENODE": PROGRAM, **REPORTING}
             self.user(*words)
             return
         provider, node = self.serve(Provider()), self.node()

@@ -9,6 +9,7 @@ import tomllib
 import unittest
 import uuid
 
+from crashes import WatchedProcess
 from harness import PROGRAM, ROOT, Scenario, basic, wait_until
 from machines import Machine
 from networks import Namespace, Network
@@ -358,7 +359,7 @@ class Trust(ShopScenario):
         folder = self.node().folder
         files = files or [data(node) / "site/tls" / name for name in ("node.crt", "node.key")]
         with open(folder / "log", "w") as log:
-            node.process = subprocess.Popen(["nsenter", "-t", node.place.pid, "-n", sys.executable, "-c", STOLEN_NODE, folder, *files], stdout=log, stderr=log)
+            node.process = WatchedProcess(["nsenter", "-t", node.place.pid, "-n", sys.executable, "-c", STOLEN_NODE, folder, *files], log)
         wait_until(lambda: "ready" in (folder / "log").read_text(), "the server listens", 30)
         return folder
 

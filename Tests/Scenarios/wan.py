@@ -7,7 +7,6 @@ import itertools
 import json
 import re
 import socket
-import subprocess
 import sys
 import tempfile
 import threading
@@ -68,9 +67,8 @@ class WanNode(Node):
             return ask_tls(self, *words, **options)
 
     def start(self):
-        with self.host.inside(), open(self.folder / "log", "w") as log:
-            words = [self.program, "run", "--config", self.folder / "cluster.toml"]
-            self.process = subprocess.Popen(words, env=self.environment, stdout=log, stderr=log)
+        with self.host.inside():
+            self.spawn()
 
         def serves():
             assert self.process.poll() is None, self.log

@@ -48,6 +48,9 @@ for test in tests:
         time.sleep(600)
     if "hangs" in test:
         time.sleep(600)
+    if "losesNode" in test:
+        with open(os.environ["CRASH_REPORT_FILE"], "a") as file:
+            file.write("edgenode 1.0.0 crashed: SIGBUS in thread a\n/lib/libc.so.6(raise+0x12)[0x7f12]\n/gone/edgenode(+0x34)[0x5534]\n")
     if "failsAtExit" in test:
         status = 1
     event("testEnded", test)
@@ -100,6 +103,10 @@ class RunnerTests(RunnerCase):
 
     def test_a_crash_fails_the_tests_that_did_not_end(self) -> None:
         self.expect(self.run_tests("M.A/a() M.A/crashes() M.A/c()"), 1, "status 4", "1 passed, 2 failed")
+
+    def test_a_crashed_node_fails_a_suite_whose_tests_pass(self) -> None:
+        report = "FAILED: M.A\n    edgenode 1.0.0 crashed: SIGBUS in thread a\n      raise (libc.so.6)\n      ? (edgenode+0x34)\n"
+        self.expect(self.run_tests("M.A/losesNode() N.A/a()"), 1, report, "2 passed, 1 failed")
 
     def test_a_hanging_suite_is_killed(self) -> None:
         self.expect(self.run_tests("M.A/hangs()", "--seconds", "1"), 1, "0 passed, 1 failed")

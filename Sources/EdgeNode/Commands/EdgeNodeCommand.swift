@@ -1,4 +1,6 @@
 import ArgumentParser
+import CCrashReport
+import CVersion
 import FleetModel
 import Glibc
 import NodeConfig
@@ -34,6 +36,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
     ]
 
     static func main() async {
+        crash_report_install(edgenode_version())
         // libdispatch would warn that an unprivileged process may not raise the priority of its threads.
         setenv("LIBDISPATCH_LOG", "NO", 0)
         do {

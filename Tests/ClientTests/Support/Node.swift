@@ -64,7 +64,7 @@ final class Node: Sendable {
     }
 
     private static func environment(home: String) -> [String: String] {
-        ["HOME": home, "PATH": "/usr/bin:/bin", "SWIFT_BACKTRACE": "enable=no"]
+        CrashWatch.reporting(["HOME": home, "PATH": "/usr/bin:/bin", "SWIFT_BACKTRACE": "enable=no"])
     }
 
     /// Ends the node as a service manager does.

@@ -15,6 +15,7 @@ import threading
 from pathlib import Path
 
 from buckets import S3Server
+from crashes import REPORTING
 from harness import PROGRAM, ROOT, wait_until
 
 from .records import BUILDS, KEEP_LAST
@@ -87,6 +88,7 @@ class Node:
             "SWIFT_BACKTRACE": "enable=no",
             "LD_PRELOAD": "/run/clock.so",
             "CLOCK_OFFSET_FILE": str(self.file("clock")),
+            **REPORTING,
         }
 
     def configure(self, is_lenient=False):

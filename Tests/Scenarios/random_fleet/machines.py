@@ -12,6 +12,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
+from crashes import WatchedProcess
 from full_stores import MIB, mount_disk
 from harness import ROOT, wait_until
 from runners import start_runner
@@ -92,7 +93,7 @@ class Machine(WanNode):
         earlier = len(self.log)
         with self.host.inside(), self.log_file.open("a") as log:
             words = [self.program, "run", "--config", self.folder / "cluster.toml"]
-            self.process = subprocess.Popen(words, env=self.environment, stdout=log, stderr=log)
+            self.process = WatchedProcess(words, log, env=self.environment)
 
         def serves():
             assert self.process.poll() is None, f"{self.name} did not start: {self.log[earlier:][-600:]}"

@@ -14,12 +14,14 @@ final class TestProcess: @unchecked Sendable {
     private let output = Collector()
     private let errors = Collector()
     private let ended = DispatchGroup()
+    private let watch: CrashWatch
 
     init(_ program: String, _ arguments: [String], environment: [String: String], input: String? = nil) throws
     {
+        watch = CrashWatch(command: [program] + arguments)
         process.executableURL = URL(fileURLWithPath: program)
         process.arguments = arguments
-        process.environment = environment
+        process.environment = CrashWatch.reporting(environment)
         process.standardOutput = output.pipe
         process.standardError = errors.pipe
         let stdin = Pipe()
@@ -35,7 +37,10 @@ final class TestProcess: @unchecked Sendable {
         let failure = Mutex<(any Error)?>(nil)
         let spawned = DispatchSemaphore(value: 0)
         ended.enter()
-        process.terminationHandler = { [ended] _ in ended.leave() }
+        process.terminationHandler = { [ended, watch] process in
+            if process.terminationReason == .uncaughtSignal { watch.died(of: process.terminationStatus) }
+            ended.leave()
+        }
         Thread { [process, ended] in
             do {
                 try process.run()
@@ -60,7 +65,11 @@ final class TestProcess: @unchecked Sendable {
         try await TestProcess(program, arguments, environment: environment, input: input).wait()
     }
 
-    func signal(_ number: Int32) { if process.isRunning { kill(process.processIdentifier, number) } }
+    func signal(_ number: Int32) {
+        guard process.isRunning else { return }
+        watch.expect(number)
+        kill(process.processIdentifier, number)
+    }
 
     var identifier: Int32 { process.processIdentifier }
 
@@ -83,7 +92,7 @@ final class TestProcess: @unchecked Sendable {
 
     private func waitHere(_ seconds: Double) throws -> Result {
         guard ended.wait(timeout: .now() + seconds) == .success else {
-            kill(process.processIdentifier, SIGKILL)
+            signal(SIGKILL)
             throw Overdue(output: output.text, errors: errors.text)
         }
         output.finish()

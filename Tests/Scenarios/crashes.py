@@ -1,0 +1,53 @@
+"""Notices nodes that die of a signal which no test sent. See "Crashes" in Tests/README.md."""
+
+import os
+import re
+import signal
+import subprocess
+
+VARIABLE = "CRASH_REPORT_FILE"
+# Add this to every environment in which the program runs.
+REPORTING = {VARIABLE: os.environ[VARIABLE]} if VARIABLE in os.environ else {}
+# The program's own report with its frames, or systemd's line about a service that had no time for one.
+REPORT = re.compile(r"edgenode \S+ crashed: .*(?:\n.*\[0x[0-9a-f]+\]$)*|edgenode\S*: .*(?:status=\d+/(?:SEGV|BUS|ILL|TRAP|ABRT|FPE|SYS)|OOM killer).*", re.MULTILINE)
+
+
+def fail(report):
+    """The file fails the suite even if the test catches the error."""
+    if REPORTING:
+        with open(REPORTING[VARIABLE], "a") as file:
+            print(report, file=file)
+    raise AssertionError(report)
+
+
+def check_log(text):
+    """For a node that is not a child of the test."""
+    if reports := REPORT.findall(text):
+        fail("\n".join(reports))
+
+
+class WatchedProcess(subprocess.Popen):
+    """A process that writes its output to the open file `log`, and remembers the signals that the test has sent to it."""
+
+    def __init__(self, words, log, **options):
+        self.log_path, self.expected_signals = log.name, set()
+        super().__init__(words, stdout=log, stderr=log, **options)
+
+    def send_signal(self, number):
+        if self.poll() is None:
+            self.expected_signals.add(number)
+        super().send_signal(number)
+
+    def check(self):
+        """Fails once if another signal has ended the process."""
+        number = -(self.poll() or 0)
+        if number > 0 and number not in self.expected_signals:
+            self.expected_signals.add(number)
+            with open(self.log_path, errors="replace") as log:
+                reports = REPORT.findall(log.read())
+            fail("\n".join([f"a node died of {signal.Signals(number).name}, which no test sent", *reports]))
+
+    def stop(self):
+        self.kill()
+        self.wait()
+        self.check()

@@ -1,0 +1,84 @@
+"""A node that crashes prints the signal and a backtrace, and fails the run although its test passes."""
+
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from harness import PROGRAM, ROOT
+from requirements import needs_root, needs_tools
+
+# The node reads address 0 on an event loop's thread as soon as a client connects.
+FAULT = """
+int accept4(void) { return *(volatile int *)0; }
+int accept(void) { return *(volatile int *)0; }
+"""
+RESTART = """
+import contextlib, os, signal, socket, subprocess
+from harness import Scenario
+
+class Restart(Scenario):
+    def test(self):
+        node = self.node()
+        node.configure("")
+        environment = dict(node.environment)
+        {prepare}
+        node.start()
+        {end}
+        node.process.wait()
+        node.environment = environment
+        with contextlib.suppress(AssertionError):
+            node.stop()
+        node.start()
+"""
+SERVICE = """
+import unittest
+from pathlib import Path
+from harness import PROGRAM, wait_until
+from machines import Machine
+
+class Service(unittest.TestCase):
+    def test(self):
+        machine = Machine(self, "edge", shared=[Path(PROGRAM).resolve().parent])
+        machine.install_program()
+        machine.run("systemctl start edgenode && systemctl kill --kill-whom main --signal ABRT edgenode")
+        wait_until(lambda: machine.run("systemctl show --value -p NRestarts edgenode") == "1\\n", "systemd restarts the node")
+"""
+
+
+class Crashes(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
+
+    def run_suite(self, source):
+        """Runs a scenario as `make test` does, and returns the exit status and the output."""
+        (self.folder / "test_inner.py").write_text(f"import sys\nsys.path.append({str(ROOT / 'Tests/Scenarios')!r})\n{source}")
+        options = ["--scenarios", PROGRAM, "--scenario-directory", self.folder, "--expected-skips", os.devnull, "--soak-tests", os.devnull]
+        result = subprocess.run([sys.executable, "-B", ROOT / "scripts/run_tests.py", *options], capture_output=True, text=True, check=False)
+        return result.returncode, result.stdout + result.stderr
+
+    def test_a_segmentation_fault_fails_the_run_with_a_backtrace(self):
+        library = self.folder / "fault.so"
+        subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, "-xc", "-"], input=FAULT, text=True, check=True)
+        prepare, end = f"node.environment['LD_PRELOAD'] = '{library}'", "socket.create_connection(('127.0.0.1', node.port)).close()"
+        status, output = self.run_suite(RESTART.format(prepare=prepare, end=end))
+        self.assertEqual((status, output.splitlines()[-1]), (1, "1 passed, 1 failed, 0 skipped"), output)
+        self.assertRegex(output, r"FAILED: Scenarios.test_inner.Restart\n +edgenode \S+ crashed: SIGSEGV at address 0x0 in thread \S+\n")
+        self.assertRegex(output, r"accept4? \(fault.so\)\n(.*\n)*.*SelectableEventLoop")
+
+    def test_only_a_kill_by_the_test_is_accepted(self):
+        status, output = self.run_suite(RESTART.format(prepare="", end="node.process.kill()"))
+        self.assertEqual(status, 0, output)
+        status, output = self.run_suite(RESTART.format(prepare="", end=f"os.kill(node.process.pid, {signal.SIGKILL.value})"))
+        self.assertEqual(status, 1, output)
+        self.assertIn("a node died of SIGKILL, which no test sent", output)
+
+    @needs_root
+    @needs_tools("systemd-root/.stamp")
+    def test_a_crash_of_a_service_fails_the_run(self):
+        status, output = self.run_suite(SERVICE)
+        self.assertEqual(status, 1, output)
+        self.assertRegex(output, r"edgenode \S+ crashed: SIGABRT in thread .*\n +\S+ \(edgenode\+0x")
