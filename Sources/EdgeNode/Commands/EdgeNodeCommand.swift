@@ -37,6 +37,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
 
     static func main() async {
         crash_report_install(edgenode_version())
+        RuntimeTypes.instantiate()
         // libdispatch would warn that an unprivileged process may not raise the priority of its threads.
         setenv("LIBDISPATCH_LOG", "NO", 0)
         do {
