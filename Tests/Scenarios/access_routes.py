@@ -104,6 +104,7 @@ NODE_ROWS = [
     Row('"/healthz"', "/healthz", reading("nothing"), {200}),
     Row('"/readyz"', "/readyz", reading("nothing"), {200}),
     Row("/api/v1/contents", "/api/v1/contents", reading("status"), {200}),
+    Row("/api/v1/contents/site", "/api/v1/contents/site", {**reading("status"), "POST": "status"}, {200}, b'{"items": []}'),
     Row(
         "/api/v1/alarms",
         "/api/v1/alarms?until=2000-01-01T00:00:00.000Z",

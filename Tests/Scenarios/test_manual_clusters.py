@@ -57,7 +57,7 @@ class Clusters(ChapterScenario):
         self.edge4.run("podman --storage-driver vfs pull docker.io/library/nginx:1.27")
         self.page.eventually(self.edge1.run, "Copies")
         # The comparison with the page ignores numbers.
-        wait_until(lambda: re.search(r"100 % of [\d.]+ MiB and 100 %", self.edge1.run("edgenode status")), "all content has a copy")
+        wait_until(lambda: "100 % of these images" in self.edge1.run("edgenode status"), "all content has a copy")
         for index in 0, 1:
             self.page.run(self.edge1.run, "Trust within a zone", index)
 

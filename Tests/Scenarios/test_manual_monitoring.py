@@ -59,12 +59,15 @@ class Monitoring(ChapterScenario):
             machine.run("edgenode join - --start", token)
         self.pull(first)
         chapter.eventually(office.run, "Monitor nodes and sites", 1)
-        wait_until(lambda: re.search(r"100 % of .* and 100 % of", first.run("edgenode status")), "the image is on both nodes")
+        wait_until(lambda: "100 % of these images" in first.run("edgenode status"), "the image is on both nodes")
         chapter.eventually(first.run, "Check what survives an outage")
 
         def in_any_order(commands):
             return first.run(commands).replace("oslo-1 (default), oslo-2 (default)", "oslo-2 (default), oslo-1 (default)")
 
-        chapter.eventually(in_any_order, "Check what survives an outage", 1)
+        first.run("curl -fsSI http://127.0.0.1:4890/v2/library/redis/manifests/7")
+        for index in 1, 2, 3:
+            chapter.eventually(in_any_order, "Check what survives an outage", index)
+        first.run("edgenode warm redis:7")
         for index in 0, 1:
             chapter.eventually(partial(office.run, check=False), "Diagnose a site from the head office", index)

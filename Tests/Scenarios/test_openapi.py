@@ -186,6 +186,10 @@ class OpenAPIResponses(SiteScenario):
         self.expect(self.hq.ask("GET", "/v2/registry.test/app/manifests/absent", ADMIN), 404)
         for name in [item["name"] for item in self.api("listContent")["contents"]] + ["site/till", "registry.test/app:absent"]:
             self.api("explainContent", {"name": name})
+        self.assertIn("site/till:old", [item["name"] for item in self.api("listSiteContent")["contents"]])
+        self.assertEqual(len(self.api("listSiteContent", {"name": ["till"], "kind": "image", "unused_seconds": 0, "order": "used", "limit": 1})["contents"]), 1)
+        items = [{"kind": "image", "name": "registry.test/app:absent", "platforms": ["linux/arm64"]}, {"kind": "go_mod", "name": "a.test/m@v1.0.0", "content": True}]
+        self.assertEqual(len(self.api("checkSiteContent", body={"items": items})["contents"]), 2)
         self.api("addPin", pin)
         self.assertIn(pin["pattern"], self.api("listPins")["pins"])
         filters = {"name": ["old"], "kind": "image", "pinned": True, "all": True, "unused_seconds": 0, "order": "size", "limit": 1}

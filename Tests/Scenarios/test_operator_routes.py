@@ -17,6 +17,7 @@ from upstreams import Image
 API = "/api/v1/"
 # They use POST for their input, and change nothing.
 QUERIES = {
+    API + "contents/site",
     API + "rollouts/{name}/plan",
     *(ADMIN_PREFIX + name for name in ("client-nodes", "doctor", "export", "export-plan", "inventory", "lacking", "peers", "pins", "trials")),
 }
@@ -52,6 +53,8 @@ ROUTES = [
     Route("GET", "contents", "viewer", "any", "", 200, ["?limit=-1"]),
     Route("DELETE", "contents", "operator", "any", "?name=a.test/m@v1.0.0", 404, ["", "?name=a&confirm=maybe"]),
     Route("GET", "contents/why", "viewer", "any", "?name=a.test/m@v1.0.0", 200, [""]),
+    Route("GET", "contents/site", "viewer", "any", "", 200, ["?limit=-1", "?pinned"]),
+    Route("POST", "contents/site", "viewer", "none", {"items": []}, 200, [*BAD_JSON, {"items": [{"kind": "module", "name": "a.test/m"}]}]),
     Route("GET", "pins", "operator", "any"),
     Route("POST", "pins", "operator", "none", "?pattern=go/a.test/*", 200, ["", "?pattern=%00"]),
     Route("DELETE", "pins", "operator", "none", "?pattern=absent", 200, [""]),

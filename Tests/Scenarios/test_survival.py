@@ -73,13 +73,13 @@ class Figure(ClusterScenario):
     def test_every_node_gives_the_figure_of_the_site(self):
         nodes = self.zone([], [])
         wait_for_figure(nodes, survive=0)
-        self.assertIn("the site has no content yet", nodes[2].command("status").stdout)
+        self.assertIn("No image or module was used in the last 7 days.", nodes[2].command("status").stdout)
         pull(nodes[0], "app:v1", self.image)
         wait_for_figure(nodes, survive=4)
         total = {"bytes": size(self.image), "names": 4}
         wait_until(lambda: all(status(node)["survival"]["total"] == total for node in nodes), "every node counts the image once")
-        self.assertRegex(nodes[2].command("status").stdout, r"copies +100 % of \d+ B and 100 % of 4 names survive an outage")
-        self.assertIn(b"100 % of 4 names survive", nodes[2].ask("GET", "/").body)
+        self.assertRegex(nodes[2].command("status").stdout, r"copies +100 % of these images survive an outage")
+        self.assertIn(b"100 % of these images survive", nodes[2].ask("GET", "/").body)
         self.assertIn(b'edgenode_survival_names{state="survives"} 4\n', nodes[2].ask("GET", "/metrics").body)
 
         for node in nodes[1:]:

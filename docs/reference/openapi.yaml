@@ -606,6 +606,83 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Removal"}}}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/v1/contents/site:
+    get:
+      operationId: listSiteContent
+      tags: [Content]
+      summary: List the site's images and modules with their offline states
+      description: >-
+        Open to the callers that `access.status` admits. They see only the names that they may pull. The filters are
+        those of `edgenode ls --site`.
+      security: [{}, {token: []}, {password: []}]
+      parameters:
+        - name: name
+          in: query
+          description: Substrings of names, or patterns for whole names. At least one must match.
+          schema: {type: array, items: {type: string}}
+        - {name: kind, in: query, description: Selects one kind of content., schema: {type: string, enum: [image, module]}}
+        - {name: unused_seconds, in: query, description: The minimum time since the last use., schema: {type: integer, minimum: 0}}
+        - {name: order, in: query, description: The order of the list., schema: {type: string, enum: [name, used], default: name}}
+        - {name: limit, in: query, description: The maximum number of entries., schema: {type: integer, minimum: 0}}
+      responses:
+        "200":
+          description: The content of the site's live nodes.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [contents, unknown, down]
+                properties:
+                  contents: {type: array, items: {$ref: "#/components/schemas/OfflineItem"}, description: The matching content.}
+                  unknown: {type: array, items: {$ref: "#/components/schemas/UncountedNode"}, description: The live nodes whose content is not listed.}
+                  down: {type: array, items: {type: string}, description: The dead members of the zone.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: checkSiteContent
+      tags: [Content]
+      summary: Check whether the site can serve images and modules offline
+      description: >-
+        Open to the callers that `access.status` admits. It fetches and changes nothing. Content that the caller may not
+        pull is reported like content that the site does not have.
+      security: [{}, {token: []}, {password: []}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [items]
+              properties:
+                items:
+                  type: array
+                  description: At most 256 images and module versions.
+                  items:
+                    type: object
+                    required: [kind, name]
+                    properties:
+                      kind: {type: string, enum: [image, module, go_mod], description: "`go_mod` asks only for a version's go.mod."}
+                      name: {type: string, description: "An image, or `module@version`."}
+                      platforms: {type: array, items: {type: string}, description: "The platforms that an image is needed for. Without any, those that were pulled."}
+                      content: {type: boolean, description: Asks for the text of a go.mod.}
+      responses:
+        "200":
+          description: The states.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [contents, files]
+                properties:
+                  contents: {type: array, items: {$ref: "#/components/schemas/OfflineItem"}, description: The states in the order of the request.}
+                  files: {type: object, additionalProperties: {type: string}, description: "The requested go.mod files that the site has, by `module@version`."}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/contents/why:
     get:
       operationId: explainContent
@@ -2378,6 +2455,8 @@ components:
           items: {$ref: "#/components/schemas/PeerStatus"}
           description: The peers, nearest first. Absent if the node is not in a cluster.
         survival: {$ref: "#/components/schemas/Survival", description: Absent if the node is not in a cluster.}
+        offline: {$ref: "#/components/schemas/OfflineSummary", description: Absent on a client node.}
+        site_traffic: {$ref: "#/components/schemas/SiteTraffic", description: Absent if the node is not in a cluster or is still counting.}
         warming:
           type: array
           items: {$ref: "#/components/schemas/Prefetch"}
@@ -2972,6 +3051,7 @@ components:
           items: {$ref: "#/components/schemas/Fetch"}
           description: The sources of up to 256 layers of an image, or of a module's zip. Absent for hosted content.
         holders: {type: array, items: {type: string}, description: The peers that have the content.}
+        offline: {$ref: "#/components/schemas/OfflineItem", description: "The state in the whole site. Absent for a whole repository or module, and on a client node."}
         partial_holders:
           type: array
           items: {type: string}
@@ -3139,9 +3219,57 @@ components:
           items: {type: string}
           description: The changed sections and keys that take effect only after a restart.
 
+    OfflineItem:
+      type: object
+      description: An image or module version, and whether the site can serve it without its upstreams.
+      required: [kind, name, state, platforms, in_use, private]
+      properties:
+        kind: {type: string, enum: [image, module], description: The kind of content.}
+        name: {type: string, description: "The name as `edgenode ls` shows it. That of a go.mod alone ends with `/go.mod`."}
+        state: {type: string, enum: [safe, available, incomplete, unavailable, unknown], description: "The [offline state](copies.md#offline-states)."}
+        reason: {type: string, description: "Why it is not safe, or that a tag serves its previous build."}
+        remedy: {type: string, description: The command that fetches what is missing.}
+        platforms: {type: array, items: {type: string}, description: The platforms for which an image can be pulled.}
+        last_used: {type: string, format: date-time, description: Absent if no client is known to have requested this name.}
+        in_use: {type: boolean, description: Whether it was used in the last 7 days.}
+        private: {type: boolean, description: Whether it is private.}
+
+    OfflineSummary:
+      type: object
+      description: How many of the images and modules in use the site can serve without its upstreams.
+      required: [days, nodes, unknown, down]
+      properties:
+        days: {type: integer, description: How long content counts as used.}
+        nodes: {type: integer, description: "The live nodes of the zone on this LAN, including this one."}
+        images: {$ref: "#/components/schemas/OfflineCounts", description: Absent while the node is still counting.}
+        modules: {$ref: "#/components/schemas/OfflineCounts", description: Absent while the node is still counting.}
+        unknown: {type: array, items: {$ref: "#/components/schemas/UncountedNode"}, description: The live nodes whose content is not counted.}
+        down: {type: array, items: {type: string}, description: The dead members of the zone.}
+
+    OfflineCounts:
+      type: object
+      description: The numbers of images or module versions in use.
+      required: [used, available, safe, unknown]
+      properties:
+        used: {type: integer, description: All of them.}
+        available: {type: integer, description: "Those that can be pulled offline, including the safe ones."}
+        safe: {type: integer, description: Those that can also be pulled after the loss of any one node.}
+        unknown: {type: integer, description: Those whose state is unknown.}
+
+    SiteTraffic:
+      type: object
+      description: The traffic of the site's live nodes, each since its start.
+      required: [nodes, served_bytes, link_bytes, saved_bytes, unknown]
+      properties:
+        nodes: {type: integer, description: The number of nodes that are counted.}
+        served_bytes: {type: integer, description: The content served to clients and other zones.}
+        link_bytes: {type: integer, description: The WAN traffic in both directions.}
+        saved_bytes: {type: integer, description: The content served less the WAN traffic spent on it.}
+        unknown: {type: array, items: {$ref: "#/components/schemas/UncountedNode"}, description: The live nodes that are not counted.}
+
     Survival:
       type: object
-      description: How much of the site's content survives an outage together with the loss of any one node.
+      description: The bytes and names of the site that survive an outage together with the loss of any one node, whether or not their images are complete.
       required: [nodes, at_risk, unknown]
       properties:
         nodes: {type: integer, description: "The live nodes of the zone on this LAN, including this one."}
@@ -3171,7 +3299,7 @@ components:
 
     UncountedNode:
       type: object
-      description: A node whose content is missing from the survival figure.
+      description: A node that is missing from a figure of the site.
       required: [node, reason]
       properties:
         node: {type: string, description: The node's display name.}

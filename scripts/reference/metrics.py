@@ -44,7 +44,7 @@ These metrics appear on a node that hosts images or modules. A count that is unk
 Except for `edgenode_cluster_alone`, these metrics appear only in a cluster. The label `peer` is the peer's public key. At most
 64 peers have series."""),
     ("Copies in a zone", "copies|copy|survival", """\
-[Check what survives an outage](../monitoring.md#check-what-survives-an-outage) explains the survival figure."""),
+[The survival figure](copies.md#the-survival-figure) explains the `survival` metrics."""),
 ]
 
 # String literals that look like the names of metrics, but name cookies.

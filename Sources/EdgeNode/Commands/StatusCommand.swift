@@ -9,6 +9,9 @@ struct StatusCommand: AsyncParsableCommand {
         commandName: "status",
         abstract: "Show the running node's cache usage, traffic and upstream health.",
         discussion: """
+            Also shows, for the whole site, how many of the images and modules in use can be pulled offline, \
+            the traffic saved, and the members that are down.
+
             Exits with 69 if the node is unreachable, and with 1 if it responds but is not ready.
 
             EXAMPLES
