@@ -17,10 +17,11 @@ from checksum_database import ChecksumDatabase, proof_paths
 from cluster import status, wait_for_states
 from harness import token, token_table, wait_until
 from requirements import IS_SOAK, LATEST, needs_latest
+from test_client_nodes import Tills
 from test_zone_eviction import MIB, ZoneScenario
 from test_zone_private import GRANT, PRIVATE
 from test_zone_private import ZoneScenario as PrivateZoneScenario
-from upstreams import INDEX, MANIFEST, Image, ModuleProxy, Registry, Server, digest_of
+from upstreams import INDEX, MANIFEST, Image, ModuleProxy, Registry, Server, digest_of, module_zip
 
 BASE = random.Random("base").randbytes(300_000)
 PULLABLE = {"safe", "available"}
@@ -82,7 +83,7 @@ def restart(node):
 
 class SiteScenario(ZoneScenario):
     def site(self, *capacities, copies=2, tables="[registry]\npublic = false\ncomplete_images = false\n"):
-        self.proxy, self.sums, self.files = self.serve(Server()), self.serve(ChecksumDatabase([])), {}
+        self.proxy, self.sums, self.files = self.serve(Server()), self.serve(ChecksumDatabase([module_zip("m.test/first")])), {}
         self.proxy.hook = lambda request: (200, {}, self.files[request.path]) if request.path in self.files else (404, {}, b"not found")
         return self.zone(*capacities, copies=copies, tables=f'{tables}[go]\nupstreams = "{self.proxy.url}"\n{self.sums.table}')
 
@@ -230,6 +231,20 @@ class Privacy(PrivateZoneScenario):
 
         self.assertEqual(check(secret), check("corp.test/absent@v1.0.0").replace(b"absent", b"lib"))
         self.assertEqual(json.loads(check(secret, token("admin")))["files"], {secret: "module corp.test/lib\n"})
+
+
+class ClientNode(Tills):
+    def test_a_client_node_answers_for_its_site(self):
+        till = self.till(self.seed_list_site(2, self.public), more=self.public)
+        self.pull(till, *self.publish("nginx"))
+        wait_for_listing([till], {"docker.io/library/nginx:1": "safe"})
+        self.assertIn("1 can be pulled offline; 1 also after losing any one node.", till.command("status").stdout)
+        self.assertRegex(till.command("why", "nginx:1").stdout, r"offline +safe\n")
+        self.assertEqual([till.command("warm", "--check", name, check=False).returncode for name in ("nginx:1", "redis:1")], [0, 1])
+        for member in self.members:
+            member.stop()
+        self.assertIn("Unknown for the site (no response).", till.command("status").stdout)
+        self.assertEqual(till.command("warm", "--check", "nginx:1", check=False).returncode, 69)
 
 
 class Prefetched(SiteScenario):

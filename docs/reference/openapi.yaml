@@ -2455,7 +2455,7 @@ components:
           items: {$ref: "#/components/schemas/PeerStatus"}
           description: The peers, nearest first. Absent if the node is not in a cluster.
         survival: {$ref: "#/components/schemas/Survival", description: Absent if the node is not in a cluster.}
-        offline: {$ref: "#/components/schemas/OfflineSummary", description: Absent on a client node.}
+        offline: {$ref: "#/components/schemas/OfflineSummary", description: The whole site's content in use.}
         site_traffic: {$ref: "#/components/schemas/SiteTraffic", description: Absent if the node is not in a cluster or is still counting.}
         warming:
           type: array
@@ -3051,7 +3051,7 @@ components:
           items: {$ref: "#/components/schemas/Fetch"}
           description: The sources of up to 256 layers of an image, or of a module's zip. Absent for hosted content.
         holders: {type: array, items: {type: string}, description: The peers that have the content.}
-        offline: {$ref: "#/components/schemas/OfflineItem", description: "The state in the whole site. Absent for a whole repository or module, and on a client node."}
+        offline: {$ref: "#/components/schemas/OfflineItem", description: "The state in the whole site. Absent for a whole repository or module."}
         partial_holders:
           type: array
           items: {type: string}

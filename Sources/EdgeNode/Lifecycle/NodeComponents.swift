@@ -6,6 +6,7 @@ import BucketStore
 import ChunkStore
 import ClientAdmission
 import ClientConfig
+import ContentAdmin
 import ContentPolicy
 import DeltaTransfer
 import FleetHeadOffice
@@ -414,6 +415,7 @@ final class NodeComponents: Sendable {
         memberFront.withLock { $0 = nil }
         persistent.names.follow(next.configuration, over: next.transport)
         status.follows(next.upstreams)
+        status.follows(SiteNodeContents(next.transport))
         accessProblems.follow(next.configuration, identity: next.clients.accessControls.identity)
         persistent.output.problems.setEnrollment(next.configuration.siteNode)
         persistent.clientAuthority.configure(next.clientAuthorityEnvironment)

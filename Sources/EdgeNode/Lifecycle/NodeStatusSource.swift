@@ -1,3 +1,4 @@
+import ContentAdmin
 import HTTPFront
 import HeadOfficeChart
 import Hosting
@@ -27,6 +28,8 @@ final class NodeStatusSource: StatusSource {
     private let upstreams: Mutex<ActiveUpstreams>
     private let cluster: ClusterRuntime?
     private let survey: SiteSurvey?
+    /// Replaces the survey on a client node.
+    private let siteNode: Mutex<SiteNodeContents>
     private let fleet: FleetComponents
     private let registry: ProblemRegistry
     private let name: String?
@@ -50,6 +53,7 @@ final class NodeStatusSource: StatusSource {
         upstreams = Mutex(serving.upstreams)
         cluster = persistent.cluster
         survey = persistent.survey
+        siteNode = Mutex(SiteNodeContents(serving.transport))
         survey?.setHeldBlobs { [pins = fleet.pins] in try await ZoneComponents.heldBlobs(pins) }
         self.fleet = fleet
         registry = output.problems
@@ -83,6 +87,8 @@ final class NodeStatusSource: StatusSource {
     /// Sets the upstreams to report on.
     func follows(_ active: ActiveUpstreams) { upstreams.withLock { $0 = active } }
 
+    func follows(_ site: SiteNodeContents) { siteNode.withLock { $0 = site } }
+
     /// Sets the warming schedule to report on.
     func follows(_ schedule: ScheduledWarming) { warming.withLock { $0 = schedule } }
 
@@ -90,18 +96,23 @@ final class NodeStatusSource: StatusSource {
 
     func alarmsSeen(until time: String) { registry.acknowledge(until: time) }
 
-    func status() async -> NodeStatus { await status(with: nil) }
+    func status() async -> NodeStatus { await addingProblems(to: ownStatus()) }
 
-    func statusWithSite() async -> NodeStatus { await status(with: survey) }
+    func statusWithSite() async -> NodeStatus {
+        async let own = ownStatus()
+        let figures =
+            if let survey { await survey.figures() } else { await siteNode.withLock { $0 }.figures() }
+        var status = await own
+        status.offline = figures.offline
+        status.siteTraffic = figures.traffic
+        return await addingProblems(to: status)
+    }
 
-    private func status(with survey: SiteSurvey?) async -> NodeStatus {
+    private func ownStatus() async -> NodeStatus {
         async let survival = cluster?.survival()
-        async let figures = survey?.figures()
         var status = await details(hosting: await health.report())
         status.survival = await survival
-        status.offline = await figures?.offline
-        status.siteTraffic = await figures?.traffic
-        return await addingProblems(to: status)
+        return status
     }
 
     func readiness() async -> NodeStatus {

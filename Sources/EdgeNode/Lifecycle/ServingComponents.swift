@@ -326,6 +326,7 @@ struct ServingComponents: Sendable {
         let contents = StoreContents(
             persistent.hosting, pins: fleet.pins, names: parser, audit: persistent.audit,
             knowledge: diagnostics)
+        let site = persistent.survey.map(SiteContents.Source.survey) ?? .siteNode(SiteNodeContents(transport))
         let groups = [
             FleetRoutes.handlers(service),
             RecoveryRoutes.handlers(service),
@@ -342,7 +343,7 @@ struct ServingComponents: Sendable {
             DiagnosticRoutes.handlers(service),
             ContentRoutes.handlers(
                 contents,
-                site: SiteContents(persistent.survey, coordinator: persistent.coordinator, names: parser),
+                site: SiteContents(site, coordinator: persistent.coordinator, names: parser),
                 access: access),
             PinRoutes.handlers(pinStore(fleet), peers: peersReport, access: access),
         ]

@@ -50,25 +50,25 @@ package struct OfflineAnswer: Sendable, Codable {
 
 /// Tells what the site can serve without its upstreams. It stores nothing, and asks no upstream.
 package struct SiteContents: Sendable {
+    package enum Source: Sendable {
+        case survey(SiteSurvey)
+        /// For a client node, whose own store is no part of its site.
+        case siteNode(SiteNodeContents)
+    }
+
     private static let timeout = Duration.seconds(60)
 
-    /// Nil on a client node.
-    private let survey: SiteSurvey?
+    private let source: Source
     private let coordinator: FetchCoordinator
     private let names: PinPattern
 
-    package init(_ survey: SiteSurvey?, coordinator: FetchCoordinator, names: PinPattern) {
-        self.survey = survey
+    package init(_ source: Source, coordinator: FetchCoordinator, names: PinPattern) {
+        self.source = source
         self.coordinator = coordinator
         self.names = names
     }
 
-    private func result() async throws -> SiteSurvey.Result {
-        guard let survey else {
-            throw CommandFailure(
-                .usage,
-                "this is a client node, which does not know the site's content; ask a site node with --url")
-        }
+    private func result(of survey: SiteSurvey) async throws -> SiteSurvey.Result {
         guard let result = await survey.result(within: Self.timeout) else {
             throw CommandFailure(.unavailable, "the node could not count the site's content; see its log")
         }
@@ -82,15 +82,24 @@ package struct SiteContents: Sendable {
         }
         var query = query
         query.names = query.names.map(names.withoutHost)
-        return try await result().listing.selection(query, for: viewer)
+        let listing =
+            switch source {
+            case .survey(let survey): try await result(of: survey).listing
+            case .siteNode(let site): try await site.listing()
+            }
+        return await listing.selection(query, for: viewer)
     }
 
-    /// Returns nil for a whole repository or module, and on a client node.
+    /// Returns nil for a whole repository or module.
     func item(of target: ContentTarget, for viewer: StatusViewer) async -> OfflineItem? {
-        guard let unit = ContentUnit(target), survey != nil else { return nil }
-        guard let result = try? await result() else {
-            return OfflineItem(unit.isImage ? .image : .module, unit.name, .unknown, reason: "still counting")
+        guard let unit = ContentUnit(target) else { return nil }
+        let unknown = OfflineItem(
+            unit.isImage ? .image : .module, unit.name, .unknown, reason: "the site has not responded")
+        guard case .survey(let survey) = source else {
+            let question = OfflineQuestion(items: [.init(unit.isImage ? .image : .module, unit.name)])
+            return (try? await answer(question, for: viewer))?.contents.first ?? unknown
         }
+        guard let result = try? await result(of: survey) else { return unknown }
         return await item(unit, platforms: [], in: result, for: viewer)
     }
 
@@ -99,11 +108,33 @@ package struct SiteContents: Sendable {
         _ unit: ContentUnit, platforms: [Platform], in result: SiteSurvey.Result, for viewer: StatusViewer
     ) async -> OfflineItem {
         let item = result.rule.verdict(on: unit, for: platforms, at: result.time).item
-        return await viewer.sees(item) ? item : result.rule.absent(unit, for: platforms)
+        var absent = result.rule.absent(unit, for: platforms)
+        let isAbsent = item == absent
+        absent.isPrivate = true
+        if await viewer.sees(isAbsent ? absent : item) { return item }
+        absent.isPrivate = false
+        absent.reason = absent.reason.map { $0 + ", or not visible to you" }
+        return absent
     }
 
     func answer(_ question: OfflineQuestion, for viewer: StatusViewer) async throws -> OfflineAnswer {
-        let result = try await result()
+        switch source {
+        case .survey(let survey): return try await answer(question, from: result(of: survey), for: viewer)
+        case .siteNode(let site):
+            var answer = try await site.answer(question)
+            for (index, (asked, item)) in zip(question.items, answer.contents).enumerated() {
+                guard await !viewer.sees(item) else { continue }
+                answer.contents[index] = OfflineItem(
+                    item.kind, item.name, .unknown, reason: "not visible to you")
+                answer.files[asked.name] = nil
+            }
+            return answer
+        }
+    }
+
+    private func answer(_ question: OfflineQuestion, from result: SiteSurvey.Result, for viewer: StatusViewer)
+        async throws -> OfflineAnswer
+    {
         var answer = OfflineAnswer()
         for asked in question.items {
             guard asked.kind == .image else {

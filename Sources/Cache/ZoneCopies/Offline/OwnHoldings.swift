@@ -22,8 +22,8 @@ final class OwnHoldings: Sendable {
 
     private struct State {
         var changes = 0
-        /// The store is not read again before `restsUntil`.
-        var last: (snapshot: Snapshot, progress: Progress, restsUntil: ContinuousClock.Instant)?
+        var budget = WorkBudget()
+        var last: (snapshot: Snapshot, progress: Progress)?
         var heldBlobs: SurvivalSurvey.HeldBlobs = { [] }
     }
 
@@ -76,9 +76,8 @@ final class OwnHoldings: Sendable {
     /// - Throws: if the time is over, or the task is canceled.
     func snapshot(within timeout: Duration? = nil) async throws -> Snapshot? {
         let progress = progress
-        if let last = state.withLock({ $0.last }), last.progress == progress || last.restsUntil > .now {
-            return last.snapshot
-        }
+        let (last, isResting) = state.withLock { ($0.last, $0.budget.isSpent) }
+        if let last, last.progress == progress || isResting { return last.snapshot }
         return try await reads.run(true, within: timeout) { await self.read() }.0
     }
 
@@ -88,7 +87,10 @@ final class OwnHoldings: Sendable {
             let held = try await state.withLock { $0.heldBlobs }()
             let reader = HoldingsReader(coordinator: coordinator, history: history.keys, held: held)
             let snapshot = Snapshot(lists: try await reader.read())
-            state.withLock { $0.last = (snapshot, progress, SiteSurvey.endOfRest(afterWorkSince: start)) }
+            state.withLock { state in
+                state.last = (snapshot, progress)
+                state.budget.charge(since: start)
+            }
             return snapshot
         } catch {
             logger.warning("failed to list this node's images and modules: \(error)")

@@ -43,7 +43,7 @@ package final class SiteSurvey: Sendable {
         /// When the last survey ended, and how long it took.
         var surveyed = Instant.now
         var duration = Duration.zero
-        var restsUntil = Instant.now
+        var budget = WorkBudget()
         /// What the last survey has seen.
         var progress: OwnHoldings.Progress?
         var hasZoneChanged = false
@@ -95,7 +95,7 @@ package final class SiteSurvey: Sendable {
             await own.history.save()
             if isWarningDue { _ = await result() }
             state.withLock { state in
-                guard state.surveyed + Self.retention < .now, state.restsUntil < .now else { return }
+                guard state.surveyed + Self.retention < .now, !state.budget.isSpent else { return }
                 state.last = nil
                 state.neighbors?.forget()
             }
@@ -120,11 +120,6 @@ package final class SiteSurvey: Sendable {
         1 + (state.withLock { $0.neighbors }?.view.neighbors.count { $0.locality == .local } ?? 0)
     }
 
-    /// Work that takes longer than a second is followed by a rest, so that it uses at most 5 % of a core.
-    static func endOfRest(afterWorkSince start: ContinuousClock.Instant) -> ContinuousClock.Instant {
-        .now + max(.now - start - .seconds(1), .zero) * 20
-    }
-
     /// Returns nil if the store cannot be read, the time is over or the task is canceled.
     package func result(within timeout: Duration? = nil) async -> Result? {
         try? await surveys.run(true, within: timeout) { await self.survey() }.0
@@ -135,13 +130,12 @@ package final class SiteSurvey: Sendable {
 
     /// Returns the figures for the status within about two seconds. The traffic is nil outside a cluster.
     package func figures() async -> (offline: NodeStatus.Offline, traffic: NodeStatus.SiteTraffic?) {
-        var figure = NodeStatus.Offline(nodes: nodeCount)
         // A site that takes long to count shows its previous result meanwhile.
         let previous = state.withLock { $0.duration > Self.statusTimeout ? $0.last : nil }
         guard let result = await result(within: Self.statusTimeout) ?? previous else {
-            figure.unknown = [.init(node: "the site", reason: "still counting")]
-            return (figure, nil)
+            return (.unknown(because: "still counting", nodes: nodeCount), nil)
         }
+        var figure = NodeStatus.Offline(nodes: result.inputs.members.count + result.inputs.unknown.count)
         figure.unknown = result.rule.unknown
         figure.down = result.down
         figure.images = result.counts(of: .image)
@@ -153,7 +147,7 @@ package final class SiteSurvey: Sendable {
         let (start, progress) = (Instant.now, own.progress)
         let (neighbors, last, isResting) = state.withLock { state in
             state.hasZoneChanged = false
-            return (state.neighbors, state.last, state.restsUntil > start)
+            return (state.neighbors, state.last, state.budget.isSpent)
         }
         let near = neighbors?.view.neighbors.filter { !$0.locality.isRemote } ?? []
         async let answers = try? near.concurrentMap(atOnce: 16) { await neighbors?.holdings(of: $0) }
@@ -187,7 +181,7 @@ package final class SiteSurvey: Sendable {
             reusable = try? await FileBytes.onThread { [pages, inputs, platform] in
                 Result(pages, inputs, platform: platform)
             }
-            state.withLock { $0.restsUntil = Self.endOfRest(afterWorkSince: judging) }
+            state.withLock { $0.budget.charge(since: judging) }
         }
         guard var result = reusable else { return nil }
         result.activities = pages.map(\.activity)

@@ -25,7 +25,7 @@ extension NodeStatus {
         package static let daysInUse = 7
 
         package var days = daysInUse
-        /// The number of live nodes of the site, including this one.
+        /// The number of live nodes of the site, or 0 if a client node does not know it.
         package var nodes: Int
         /// Both are nil while the node is still counting.
         package var images: Counts?
@@ -35,6 +35,12 @@ extension NodeStatus {
         package var down: [String] = []
 
         package init(nodes: Int) { self.nodes = nodes }
+
+        package static func unknown(because reason: String, nodes: Int = 0) -> Offline {
+            var figure = Offline(nodes: nodes)
+            figure.unknown = [.init(node: "the site", reason: reason)]
+            return figure
+        }
 
         private var kindsInUse: [(noun: String, counts: Counts)] {
             [("image", images), ("module", modules)].compactMap { noun, counts in

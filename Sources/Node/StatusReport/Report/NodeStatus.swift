@@ -32,7 +32,7 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     public var peers: [Peer]?
     /// Nil if the node is not in a cluster.
     package var survival: Survival?
-    /// Nil on a client node, and from release 0.6.0 and earlier.
+    /// Nil from release 0.6.0 and earlier.
     package var offline: Offline?
     /// Nil if the node is not in a cluster or is still counting.
     package var siteTraffic: SiteTraffic?
