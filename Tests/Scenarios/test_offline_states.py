@@ -265,7 +265,7 @@ class RandomHistory(SiteScenario):
     def test_the_listing_predicts_which_pulls_succeed(self):
         seed = int(os.environ.get("EDGENODE_SEED") or (random.randrange(1 << 32) if IS_SOAK else 1))
         print(f"seed {seed}", flush=True)
-        chance, nodes = random.Random(seed), self.site(7, 7, 7)
+        chance, nodes = random.Random(seed), self.site(8, 12, 16)
         # Only one node completes images.
         nodes[0].environment["EDGENODE_REGISTRY_COMPLETE_IMAGES"] = "true"
         restart(nodes[0])
@@ -279,7 +279,10 @@ class RandomHistory(SiteScenario):
         survivors = [node for node in nodes if node is not lost]
         for node in survivors:
             wait_for_states(node, **{name: "dead"})
-        after = states(survivors[0])
+        now = listing(survivors[0])["contents"]
+        after = {item["name"]: item["state"] for item in now}
+        # The result of pulling these depends on the node.
+        mixed = {item["name"] for item in before + now if "only some nodes" in item.get("reason", "")}
         print({state: [item["state"] for item in before].count(state) for state in sorted({item["state"] for item in before})}, flush=True)
 
         def pulls(job):
@@ -288,7 +291,7 @@ class RandomHistory(SiteScenario):
             seconds = 60 if after.get(item["name"]) in PULLABLE else 8
             return pull_image(node, item["name"], seconds=seconds) if item["kind"] == "image" else pull_module(node, item["name"], seconds)
 
-        jobs = [(node, item) for node in survivors for item in before]
+        jobs = [(node, item) for node in survivors for item in before if item["name"] not in mixed]
         with ThreadPoolExecutor(32) as pool:
             results = list(pool.map(pulls, jobs))
         wrong = []
@@ -296,40 +299,43 @@ class RandomHistory(SiteScenario):
             predicted = item["state"] == "safe" or (item["state"] == "available" and name not in item["reason"].partition("depends on")[2])
             if not result == predicted == (after.get(item["name"]) in PULLABLE):
                 wrong.append(f"{item} became {after.get(item['name'])} without {name}, and pulling through n{nodes.index(node) + 1} gave {result}")
-        self.assertFalse(wrong, "\n".join(wrong))
+        assert not wrong, "\n".join(wrong)
         self.assertEqual(set(results), {True, False})
 
     def use(self, nodes, chance):
-        images = [f"r.test/app{number // 2}:v{number % 2}" for number in range(20)]
-        modules = [f"m.test/lib{number}@v1.0.0" for number in range(12)]
-        for name in images:
-            self.publish_image(name, name, chance.randrange(200_000, MIB))
-        published = set()
-        for step in range(110):
-            node, image, module = chance.choice(nodes), chance.choice(images), chance.choice(modules)
-            action = chance.choices(["pull", "used client", "look", "new build", "module", "remove", "crash", "outage"], [25, 15, 8, 10, 30, 6, 3, 3])[0]
+        names = [f"r.test/app{number // 2}:v{number % 2}" for number in range(24)]
+        images = {name: self.publish_image(name, name, chance.randrange(200_000, MIB)) for name in names}
+        modules = set()
+        weights = {"pull": 22, "client has parts": 15, "look": 8, "new build": 10, "module": 25, "remove": 8, "crash": 3, "outage": 2}
+        for step in range(100):
+            node, image, module = chance.choice(nodes), chance.choice(names), f"m.test/lib{chance.randrange(12)}@v1.0.0"
+            [action] = chance.choices(list(weights), list(weights.values()))
             if action == "new build":
-                self.publish_image(image, step, chance.randrange(200_000, MIB))
-            if action in ("pull", "used client", "new build"):
-                self.assertTrue(pull_image(node, image, has=[BASE] if action == "used client" else []), image)
+                images[image] = self.publish_image(image, step, chance.randrange(200_000, MIB))
+            elif action == "module" and module not in modules:
+                modules.add(module)
+                self.publish_module(module, chance.randrange(20_000, 400_000))
+            # A request may fail because of an earlier fault.
+            if action in ("pull", "new build"):
+                pull_image(node, image, seconds=10)
+            elif action == "client has parts":
+                blobs = [blob for part in images[image].parts for blob in part.blobs.values()]
+                pull_image(node, image, has=[blob for blob in blobs if chance.random() < 0.3], seconds=10)
             elif action == "look":
-                self.assertTrue(get(node, "/v2/{}/manifests/{}".format(*image.split(":"))), image)
+                get(node, "/v2/{}/manifests/{}".format(*image.split(":")), 10)
             elif action == "module":
-                if module not in published:
-                    published.add(module)
-                    self.publish_module(module, chance.randrange(20_000, 400_000))
-                self.assertTrue(pull_module(node, module), module)
+                pull_module(node, module, 10)
             elif action == "remove":
                 node.command("rm", chance.choice([image, module]), check=False)
             elif action == "crash":
                 node.stop()
                 node.start()
             else:
-                self.registry.hook = lambda request: (404, {}, b"") if "/blobs/" in request.path else None
-                pull_image(node, image, seconds=2)
-                self.registry.hook = lambda request: None
-                node.command("warm", image, check=False)
-            time.sleep(0.1)
+                self.set_link(False)
+                pull_image(node, image, seconds=1)
+                self.set_link(True)
+            # The nodes make copies in the pauses.
+            time.sleep(3 if step % 33 == 0 else 0.05)
 
     def settle(self, nodes):
         """Ends copying and eviction, which would change the site while it is checked, and returns the listing of all nodes."""

@@ -160,7 +160,8 @@ private struct Site {
         site.manifest("new", layers: ["new layer"], at: [0])
         var forgetful = site
         forgetful.tag("new", time: Site.now, at: [0])
-        #expect(forgetful.item().state == .unavailable)
+        #expect(forgetful.item().state == .incomplete)
+        #expect(forgetful.item().reason?.hasSuffix("only some nodes serve an older build") == true)
         site.tag("new", previous: "old", time: Site.now, at: [0])
         #expect(site.item().state == .safe)
         #expect(site.item().reason?.hasPrefix("serves the previous build") == true)

@@ -30,6 +30,7 @@ extension OfflineRule {
         var redundancy = holders.reduce(Redundancy.missing) {
             $0.or(image($1.key).and(acceptance(by: $1.value, isPrivate: newest.use.isPrivate)))
         }
+        let hasAnyBuild = redundancy.isPresent
         for tag in held where tag.value.target == newest.target {
             let own = image(newest.target).or(image(tag.value.previous))
             redundancy = redundancy.and(Redundancy(essential: own.essential?.subtracting([tag.node])))
@@ -41,6 +42,10 @@ extension OfflineRule {
         if !current.redundancy.isPresent, redundancy.isPresent {
             current.reason = current.reason.map { "serves the previous build, because in the new one \($0)" }
             current.platforms = newest.previous.flatMap { images[$0] }?.platforms ?? []
+        }
+        if hasAnyBuild, !redundancy.isPresent {
+            current.reason = current.reason.map { "\($0), and only some nodes serve an older build" }
+            current.isBegun = true
         }
         current.redundancy = redundancy
         return current
