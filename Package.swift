@@ -609,6 +609,7 @@ let testSuites: [Target] = [
     tests(
         "WorkloadsTests",
         ["Support", "FeatureSettings", "StatusReport", "Workloads", "ServerTesting", "Problems"]),
+    tests("PrefetchTests", ["Support", "OCI", "Prefetch"]),
     tests(
         "WarmingTests",
         [

@@ -26,6 +26,7 @@ SCENARIOS = {
     "client-proxy": ["test_client_proxy.Docker.test_the_first_format_of_the_settings_is_read"],
     "client-script-2": ["test_attested_images.Site.test_the_stored_version_of_a_script_is_read"],
     "client-trust": ["test_client_authority.Released"],
+    "completion-queue": ["test_completion.Restarts.test_the_first_format_is_read_and_a_damaged_file_is_ignored"],
     "containerd-hosts": ["test_containerd_hosts.Files.test_released_blocks_are_removed"],
     "containerd-report": ["test_containerd_sidecar.Sidecar.test_reports_of_other_releases_are_shown"],
     "credential-hashes": ["test_pull_secrets.SavedCredentials.test_old_hashes_of_a_release_last_only_for_kept_images"],
