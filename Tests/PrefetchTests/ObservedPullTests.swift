@@ -78,9 +78,9 @@ struct ObservedPullTests {
             }
         }
         let own = Platform(os: "linux", architecture: "amd64")
-        let (outcome, attributed) = pull.outcome(images.documents, preferring: own)
+        let (outcome, settled) = pull.outcome(images.documents, preferring: own)
         #expect(Set(outcome.pulled.map(\.manifest)) == Set(expected.compactMap { images.manifests[$0] }))
-        pull.forget(attributed)
+        pull.forget(settled)
         #expect(pull.outcome(images.documents, preferring: own).0.pulled.isEmpty)
     }
 }

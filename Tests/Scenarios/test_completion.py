@@ -226,7 +226,7 @@ class Restarts(Images, Scenario):
         self.addCleanup(release.set)
 
         def hang_for_bases(request):
-            if request.command == "GET" and (digest := request.path.rpartition("/")[2]) in (digest_of(BASE), digest_of(secret)):
+            if request.command == "GET" and (digest := request.path.partition("?")[0].rpartition("/")[2]) in (digest_of(BASE), digest_of(secret)):
                 asked.add(digest)
                 release.wait()
                 return error(503, "UNAVAILABLE")

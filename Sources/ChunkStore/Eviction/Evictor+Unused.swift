@@ -8,17 +8,26 @@ extension Evictor {
     private static let repeatedHits: Int64 = 2
     /// A pull usually requests its manifest twice, by tag and by digest.
     private static let repeatedManifestHits: Int64 = 3
+    /// A search that has found too little is repeated only after this many times its duration.
+    private static let searchRest = 100
 
     /// Evicts unused content until usage is at most `needed`, and then toward `target`.
     /// - Returns: false if there is too little such content. Nothing is then evicted.
     func evictUnused(needing needed: Int64, toward target: Int64) async throws -> Bool {
-        try await gate.locked {
+        let space = blobWriter.space
+        let start = ContinuousClock.now
+        let last = lastUnusedSearch.withLock { $0 }
+        if let last, start < last.validUntil, space.used - last.bytes > needed { return false }
+        // Clients' writes wait for the gate, so the search runs without it.
+        await usage.flushTouches()
+        let victims = try await unusedBlobs(pins: try await pins())
+        let bytes = victims.reduce(0) { $0 + $1.size }
+        lastUnusedSearch.withLock { $0 = (bytes, .now + (.now - start) * Self.searchRest) }
+        guard space.used - bytes <= needed else { return false }
+        return try await gate.locked {
             guard try await canDelete() else { return false }
             try await learn()
             let pins = try await pins()
-            let victims = try await unusedBlobs(pins: pins)
-            let space = blobWriter.space
-            guard space.used - victims.reduce(0, { $0 + $1.size }) <= needed else { return false }
             for victim in victims {
                 if try await usedAfterCompaction() <= target { break }
                 guard !isBusy(victim.digest), try await drop(victim, pins: pins) else { continue }

@@ -44,6 +44,8 @@ final class Evictor: SpaceReclaimer {
     let state: Mutex<State>
     /// How many times space was freed after the disk rejected a write.
     let madeSpace = Mutex(0)
+    /// The size of the content that was not in use at the last search.
+    let lastUnusedSearch = Mutex<(bytes: Int64, validUntil: ContinuousClock.Instant)?>(nil)
     let advisor = Mutex<(any EvictionAdvisor)?>(nil)
 
     init(

@@ -102,8 +102,8 @@ package final class ImageCompleter: Sendable {
 
     private func examine(_ pull: ObservedPull, of key: PullTracker.Key, _ environment: Environment) async {
         let documents = await StoreUse.unrecorded { await self.documents(of: pull, in: key.repository) }
-        let (outcome, attributed) = pull.outcome(documents, preferring: platform)
-        pulls.forget(attributed, of: key)
+        let (outcome, settled) = pull.outcome(documents, preferring: platform)
+        pulls.forget(settled, of: key)
         queue.update { $0.withdraw(outcome.abandoned, of: key) }
         for image in outcome.pulled {
             let attempt = CompletionAttempt(image, store: store, environment: environment, logger: logger)

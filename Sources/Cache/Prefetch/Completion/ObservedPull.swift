@@ -106,12 +106,13 @@ package struct ObservedPull: Sendable {
     /// Decides which images were pulled. Each whole layer is attributed to one image: the one that explains most of
     /// the received blobs, and among equals a requested one, one for `platform`, and then the most recent.
     /// - Parameter documents: the content of the requested manifests, and of the entries of those that are indexes.
-    /// - Returns: also the attributed blobs, which `forget` must remove so that they count for no later image.
+    /// - Returns: also the blobs of the pulled images, which `forget` must remove so that they count for no later image.
     package func outcome(_ documents: [Digest: Manifest], preferring platform: Platform) -> (
-        Outcome, attributed: Set<Digest>
+        Outcome, settled: Set<Digest>
     ) {
         var outcome = Outcome()
         var attributed: Set<Digest> = []
+        var settled: Set<Digest> = []
         var candidates = candidates(documents, preferring: platform)
         while !isIncomplete {
             let scored = candidates.map { ($0, received(of: $0, excluding: attributed)) }.filter { _, blobs in
@@ -120,16 +121,18 @@ package struct ObservedPull: Sendable {
             guard let (best, received) = scored.max(by: { Self.rank($0, $1) }) else { break }
             attributed.formUnion(received.map(\.digest))
             candidates = scored.map(\.0).filter { $0.image.manifest != best.image.manifest }
-            if !hasUnfinishedLayer(best.manifest) { outcome.pulled.append(best.image) }
+            guard !hasUnfinishedLayer(best.manifest) else { continue }
+            outcome.pulled.append(best.image)
+            settled.formUnion(received.map(\.digest))
         }
         for (digest, manifest) in documents where hasUnfinishedLayer(manifest) {
             outcome.abandoned.insert(digest)
         }
-        return (outcome, attributed)
+        return (outcome, settled)
     }
 
-    package mutating func forget(_ attributed: Set<Digest>) {
-        for digest in attributed { blobs[digest] = nil }
+    package mutating func forget(_ settled: Set<Digest>) {
+        for digest in settled { blobs[digest] = nil }
     }
 
     private static func rank(_ a: (Candidate, [Descriptor]), _ b: (Candidate, [Descriptor])) -> Bool {
