@@ -13,6 +13,7 @@ SCENARIOS = {
     "0.4.0-fleet": ["test_released_fleet.From040"],
     "0.5.0-fleet": ["test_released_fleet.From050"],
     "0.6.0": ["test_released_fleet.ClusterFrom060"],
+    "0.7.0": ["test_upstream_incidents.Imports.test_the_stored_mark_of_an_import_is_read"],
     "0.6.0-fleet": ["test_released_fleet.From060"],
     "508b56a8": ["test_released_machines.Kubernetes", "test_released_machines.Node"],
     "862ec42a": ["test_released_state.Cluster", "test_released_state.OneNode", "test_released_state.Bucket"],

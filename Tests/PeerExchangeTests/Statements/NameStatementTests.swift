@@ -4,10 +4,20 @@ import Support
 import Testing
 
 @Suite("Statement messages") struct NameStatementTests {
-    private func released(_ file: String) throws -> [UInt8] {
-        let path = "../../Data/releases/name-records/\(file)"
+    private func released(_ file: String, in directory: String = "name-records") throws -> [UInt8] {
+        let path = "../../Data/releases/\(directory)/\(file)"
         return Array(
             try Data(contentsOf: URL(fileURLWithPath: path, relativeTo: URL(fileURLWithPath: #filePath))))
+    }
+
+    @Test func readsAndWritesImportsAndSilences() throws {
+        let silence = try released("silence", in: "0.7.0/imported-names")
+        #expect(try StatementRequest(parsing: silence) == .silence(upstream: "registry.test"))
+        #expect(StatementRequest.silence(upstream: "registry.test").encoded == silence)
+        let bytes = try released("statement", in: "0.7.0/imported-names")
+        let statement = try NameStatement(parsing: bytes, about: ReferenceName("oci/registry.test/app:prod"))
+        #expect(statement.observation.isImported && statement.isSecondHand)
+        #expect(statement.encoded == bytes)
     }
 
     @Test func readsAndWritesReleasedMessages() throws {
@@ -26,7 +36,7 @@ import Testing
         #expect(
             statement.isSecondHand && statement.reference.digest == old && statement.reference.size == 400)
         let observation = statement.observation
-        #expect(observation.maximumAge == 40 && observation.successor == new)
+        #expect(!observation.isImported && observation.maximumAge == 40 && observation.successor == new)
         #expect(observation.replaced.count == 2 && observation.replaced.last == .notFound)
         for count in 0..<bytes.count {
             #expect(throws: WireError.self) {

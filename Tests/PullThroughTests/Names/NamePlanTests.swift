@@ -23,6 +23,18 @@ struct NamePlanTests {
                 isImported: isImported))
     }
 
+    private static func open(_ plan: NamePlan) -> NamePlan {
+        var plan = plan
+        plan.cached?.isPublic = true
+        return plan
+    }
+
+    private static func copy(_ plan: NamePlan) -> NamePlan {
+        var plan = plan
+        plan.cached?.isSecondHand = true
+        return plan
+    }
+
     private static let nothing = NamePlan(cached: nil)
 
     @Test(
@@ -56,9 +68,18 @@ struct NamePlanTests {
             (nothing, .none, false, [.statement, .cached, .refusal]),
             (list(61, isImported: true), .none, false, [.cached]),
             (list(61), .none, false, [.statement, .cached, .refusal]),
-            (nothing, .missing, true, []), (list(61), .missing, true, []),
-            (list(61, isImported: true), .missing, false, [.cached]), (nothing, .refused, true, []),
-            (list(61), .refused, false, []), (list(61), .refused, true, [.cached]),
+            (nothing, .missing, true, [.imported]), (list(61), .missing, true, [.imported]),
+            (list(61, isImported: true), .missing, false, [.cached]), (nothing, .refused, true, [.imported]),
+            (list(61), .refused, false, []), (list(61), .refused, true, [.imported, .cached]),
+            (open(list(61)), .refused, false, [.imported]),
+            (open(list(61, isImported: true)), .refused, false, [.cached]),
+            (list(61, isImported: true), .refused, false, []),
+            (copy(list(61, isImported: true)), .missing, false, [.imported]),
+            (copy(list(61, isImported: true)), .none, false, [.statement, .cached, .refusal]),
+            (nothing, .refusedToEverybody, false, [.publicStatement, .imported, .cached]),
+            (open(list(61)), .refusedToEverybody, false, [.publicStatement, .imported, .cached]),
+            (list(61), .refusedToEverybody, false, []),
+            (open(list(61, isImported: true)), .denied, false, []), (list(61), .denied, true, [.cached]),
         ] as [(NamePlan, NamePlan.Verdict, Bool, [NamePlan.FallbackSource])])
     func choosesFallbackAfterUpstreamFails(
         plan: NamePlan, verdict: NamePlan.Verdict, asNode: Bool, resorts: [NamePlan.FallbackSource]

@@ -22,7 +22,7 @@ package final class ZoneOutages: Sendable {
         for observer in observers.withLock({ Array($0.values) }) { observer(upstream) }
     }
 
-    /// - Parameter upstream: the value of `NamedResource.upstream`.
+    /// - Parameter upstream: the name of a registry or module proxy.
     package func announce(_ upstream: String, to peers: (any PeerClient)?) {
         guard let peers else { return }
         let isDue = announced.withLock { announced in

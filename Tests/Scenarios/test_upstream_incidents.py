@@ -1,0 +1,283 @@
+"""A registry's refusal or "not found" hides neither what was public nor what was imported (docs/reference/registries.md)."""
+
+import io
+import json
+import shutil
+import sqlite3
+import tarfile
+from contextlib import closing
+
+from client_nodes import OPEN_TO_CLIENTS, ClientNodeScenario, problems
+from harness import ROOT, Node, basic, token, token_table, wait_until
+from requirements import LATEST, needs_latest
+from test_mutable_names import NameScenario
+from test_zone_copies import at_risk
+from upstreams import INDEX, Image, ModuleProxy, Registry, descriptor, digest_of, error, module_zip
+
+HOST, PROBLEM = "registry.test", "registry_refuses_anonymous"
+LOGIN = basic("ann", "secret")
+IMAGES = {name: Image(name) for name in ("a", "b", "meter", "next")}
+JSON = {"Content-Type": "application/json"}
+STAFF = token_table("staff") + '[[access.rule]]\ncontent = "*"\nwho = "token:staff"\ngrant = "private"\n'
+
+
+class Hub(Registry):
+    """Has a token service. `incident` is the part that refuses anonymous clients, with its status. `closed` repositories need LOGIN."""
+
+    def __init__(self):
+        self.incident, self.closed = None, set()
+        super().__init__()
+        for name in "a", "b":
+            self.add(name, "1", IMAGES[name])
+
+    def answer(self, request):
+        offered = request.headers.get("Authorization")
+        part, status = self.incident or (None, 401)
+        if request.path.startswith("/token"):
+            if offered not in (None, LOGIN) or (part == "tokens" and not offered):
+                return status, JSON, b'{"details": "refused"}'
+            return 200, JSON, json.dumps({"token": "ann" if offered else "guest"}).encode()
+        is_open = not part and not any(request.path.startswith(f"/v2/{name}/") for name in self.closed)
+        if offered == "Bearer ann" or (offered == "Bearer guest" and is_open):
+            return super().answer(request)
+        status = status if offered and part == "registry" else 401
+        return status, {**JSON, "WWW-Authenticate": f'Bearer realm="{self.url}/token",service="hub"'}, error(status, "UNAUTHORIZED")[2]
+
+
+class IncidentScenario(NameScenario):
+    def hub_nodes(self, count=1, more="", copies=1, program=None):
+        self.registry = self.serve(Hub())
+        self.tables = more + self.registry.table(HOST)
+        if count == 1:
+            return [self.node(self.tables)]
+        return self.cluster(count, f"copies = {copies}\n" + self.tables, program)
+
+    def ask_tag(self, node, name, login=None):
+        return node.ask("GET", f"/v2/{HOST}/{name}/manifests/1", login)
+
+    def assert_pulls(self, node, name, image=None, login=None):
+        """Pulls as containerd does, and returns the response for the tag."""
+        image, base = image or IMAGES[name], f"/v2/{HOST}/{name}"
+        reply = self.expect(node.ask("HEAD", f"{base}/manifests/1", login), 200)
+        self.assertEqual(reply.headers["Docker-Content-Digest"], image.digest)
+        self.assertEqual(self.expect(node.ask("GET", f"{base}/manifests/{image.digest}", login), 200).body, image.manifest)
+        for digest, blob in image.blobs.items():
+            self.assertEqual(self.expect(node.ask("GET", f"{base}/blobs/{digest}", login), 200).body, blob)
+        return reply
+
+    def tags(self, node, name, login=None):
+        return json.loads(self.expect(node.ask("GET", f"/v2/{HOST}/{name}/tags/list", login), 200).body)["tags"]
+
+
+class Refusals(IncidentScenario):
+    def test_public_content_is_served_while_everybody_is_refused(self):
+        [node] = self.hub_nodes()
+        for incident in ("registry", 401), ("registry", 403), ("tokens", 401), ("tokens", 403):
+            with self.subTest(incident):
+                self.registry.incident = None
+                for name in "a", "b":
+                    self.assertNotIn("Warning", self.assert_pulls(node, name).headers)
+                self.assertNotIn(PROBLEM, problems(node))
+                self.registry.incident = incident
+                for name, login in ("a", None), ("b", None), ("a", basic("ann", "expired")):
+                    self.assertIn(str(incident[1]), self.assert_pulls(node, name, login=login).headers["Warning"])
+                self.assertEqual(self.tags(node, "a"), ["1"])
+                self.expect(node.ask("GET", f"/v2/{HOST}/a/manifests/2"), 401, 403)
+                self.assertIn(f"{HOST} refuses anonymous requests", node.command("status", check=False).stdout)
+
+    def test_a_login_during_the_incident_does_not_make_the_image_private(self):
+        [node] = self.hub_nodes()
+        self.assert_pulls(node, "a")
+        self.registry.incident = "registry", 401
+        self.assertNotIn("Warning", self.assert_pulls(node, "a", login=LOGIN).headers)
+        self.assertIn("Warning", self.assert_pulls(node, "a").headers)
+
+    def test_the_refusal_of_one_repository_stands(self):
+        [node] = self.hub_nodes()
+        self.assert_pulls(node, "a")
+        self.registry.closed = {"a"}
+        self.assertIn("Warning", self.assert_pulls(node, "a").headers, "nothing shows that others are served")
+        self.assert_pulls(node, "b")
+        for is_deleted in False, True:
+            if is_deleted:
+                del self.registry.manifests["b", "1"]
+            self.expect(self.ask_tag(node, "a"), 401)
+            self.expect(node.ask("GET", f"/v2/{HOST}/a/tags/list"), 401)
+            self.assertNotIn(PROBLEM, problems(node))
+
+    def test_private_content_is_refused_with_its_login(self):
+        [node] = self.hub_nodes()
+        self.registry.closed = {"b"}
+        self.assert_pulls(node, "a")
+        self.assert_pulls(node, "b", login=LOGIN)
+        self.registry.hook = lambda request: error(401, "UNAUTHORIZED")
+        self.assert_pulls(node, "a")
+        for login in None, LOGIN:
+            self.expect(self.ask_tag(node, "b", login), 401)
+
+    def test_the_setting_passes_every_refusal_on(self):
+        [node] = self.hub_nodes(more="[registry]\npublic = false\nserve_when_refused = false\n")
+        self.assert_pulls(node, "a")
+        self.registry.incident = "registry", 401
+        self.expect(self.ask_tag(node, "a"), 401)
+        self.assertNotIn(PROBLEM, problems(node))
+
+    def test_a_neighbors_content_is_served_and_shows_whether_a_refusal_stands(self):
+        one, two = self.hub_nodes(2, STAFF)
+        self.registry.add("vault", "1", IMAGES["next"])
+        self.registry.closed = {"vault"}
+        for name in "a", "b":
+            self.assert_pulls(one, name)
+        self.assert_pulls(one, "vault", IMAGES["next"], LOGIN)
+        self.wait_for_inventories(one, two)
+        self.registry.closed.add("a")
+        self.expect(self.ask_tag(two, "a"), 401)
+        self.registry.incident = "tokens", 401
+        self.assertEqual(self.tags(two, "a"), ["1"])
+        self.assertIn("Warning", self.assert_pulls(two, "a").headers)
+        for login in None, token("staff"):
+            self.expect(self.ask_tag(two, "vault", login), 401, 403)
+
+    def test_a_parent_serves_its_children_but_its_denial_stands(self):
+        [parent] = self.hub_nodes()
+        first, second = (self.node(f'[upstream]\nparent = "{parent.url}"\n[registry]\n') for _ in range(2))
+        self.assert_pulls(first, "a")
+        self.registry.incident = "registry", 401
+        for child in first, second:
+            self.assert_pulls(child, "a")
+        parent.configure(self.tables + '[[policy]]\nrepository = "a"\naction = "deny"\nreason = "recalled"\n')
+        parent.command("reload")
+        self.assertIn(b"recalled", self.expect(self.ask_tag(first, "a"), 403).body)
+        self.assertNotIn(PROBLEM, problems(first))
+
+
+class ClientNodes(IncidentScenario, ClientNodeScenario):
+    def test_a_client_node_gets_the_current_image_and_keeps_it_in_an_incident(self):
+        self.registry = self.serve(Hub())
+        till = self.till(self.seed_list_site(more=self.registry.table(HOST) + OPEN_TO_CLIENTS))
+        self.assert_pulls(till, "a")
+        self.assert_pulls(self.members[0], "b")
+        self.registry.add("a", "1", IMAGES["next"])
+        self.assert_pulls(till, "a", IMAGES["next"])
+        self.registry.incident = "registry", 401
+        self.assert_pulls(till, "a", IMAGES["next"])
+        self.assert_pulls(till, "b")
+
+
+def import_image(node, name, image, *options):
+    """Imports an OCI layout with the tag 1."""
+    annotations = {"io.containerd.image.name": f"{HOST}/{name}:1"}
+    index = {"schemaVersion": 2, "mediaType": INDEX, "manifests": [descriptor(image.manifest, image.type) | {"annotations": annotations}]}
+    files = {f"blobs/sha256/{digest_of(blob)[7:]}": blob for blob in (image.manifest, *image.blobs.values())}
+    files |= {"index.json": json.dumps(index).encode(), "oci-layout": b'{"imageLayoutVersion": "1.0.0"}'}
+    with tarfile.open(node.folder / "image.tar", "w") as archive:
+        for path, data in files.items():
+            entry = tarfile.TarInfo(path)
+            entry.size = len(data)
+            archive.addfile(entry, io.BytesIO(data))
+    node.command("import", *options, node.folder / "image.tar")
+
+
+class Imports(IncidentScenario):
+    def test_every_member_serves_an_import_whatever_the_registry_says(self):
+        one, two, three = self.hub_nodes(3)
+        self.assert_pulls(two, "a")
+        self.registry.closed = {"refused"}
+        for name in "meter", "refused":
+            with self.subTest(name):
+                self.expect(self.ask_tag(two, name), 401, 404)
+                for image in Image(name), Image(f"{name} again"):
+                    import_image(one, name, image, "--public")
+                    for node in two, three, one:
+                        self.assert_pulls(node, name, image)
+                self.assertNotIn(PROBLEM, problems(two) | problems(three))
+        one.stop()
+        for self.registry.down in False, True:
+            self.assert_pulls(two, "meter", Image("meter again"))
+
+    def test_a_copy_outlives_the_importer(self):
+        one, two, three = self.hub_nodes(3, copies=2)
+        import_image(one, "meter", IMAGES["meter"], "--public")
+        wait_until(lambda: at_risk(one) == 0, "the image is copied")
+        self.wait_for_inventories(one, two, three)
+        one.stop()
+        for self.registry.down in False, True:
+            for node in two, three:
+                self.assert_pulls(node, "meter")
+
+    def test_a_private_import_stays_private(self):
+        nodes = self.hub_nodes(2, STAFF)
+        import_image(nodes[0], "meter", IMAGES["meter"])
+        for self.registry.down in False, True:
+            for node in reversed(nodes):
+                self.expect(self.ask_tag(node, "meter"), 401)
+                self.assert_pulls(node, "meter", login=token("staff"))
+                for path in "manifests/1", f"manifests/{IMAGES['meter'].digest}", f"blobs/{IMAGES['meter'].layer_digest}":
+                    self.expect(node.ask("GET", f"/v2/{HOST}/meter/{path}"), 401, 404)
+
+    def test_an_import_replaces_an_older_image_until_the_registry_returns(self):
+        one, two = self.hub_nodes(2)
+        self.assert_pulls(two, "a")
+        self.registry.down = True
+        import_image(one, "a", IMAGES["next"], "--public")
+        self.assert_pulls(two, "a", IMAGES["next"])
+        self.registry.down = False
+        wait_until(lambda: self.ask_tag(two, "a").body == IMAGES["a"].manifest, "the registry's image is served again")
+
+    def test_a_neighbors_ordinary_tag_does_not_outrank_the_registry(self):
+        one, two = self.hub_nodes(2)
+        self.assert_pulls(one, "a")
+        del self.registry.manifests["a", "1"]
+        self.expect(self.ask_tag(two, "a"), 404)
+
+    def test_an_untrusted_members_import_is_not_served(self):
+        one, two, three = self.hub_nodes(3)
+        one.command("cluster", "trust", "--withdraw", "n2")
+        wait_until(lambda: "withheld" in three.command("peers", "--json").stdout, "the trust is withheld")
+        import_image(two, "meter", IMAGES["meter"], "--public")
+        self.expect(self.ask_tag(three, "meter"), 404)
+
+    def test_the_stored_mark_of_an_import_is_read(self):
+        one, two = self.hub_nodes(2)
+        import_image(one, "meter", IMAGES["meter"], "--public")
+        self.assert_pulls(two, "meter")
+        one.stop()
+        for fixture, status in ("0.7.0/imported-names/validator", 200), (None, 404):
+            self.shut_down(two)
+            validator = fixture and (ROOT / "Tests/Data/releases" / fixture).read_text()
+            with closing(sqlite3.connect(next(two.folder.rglob("index.sqlite")))) as index, index:
+                index.execute("UPDATE refs SET validator = ? WHERE name = ?", [validator, f"oci/{HOST}/meter:1"])
+            two.start()
+            self.expect(self.ask_tag(two, "meter"), status)
+
+    @needs_latest
+    def test_older_members_ignore_the_mark(self):
+        self.registry = self.serve(Hub())
+        one, two = self.cluster(2, self.registry.table(HOST), LATEST)
+        one.stop()
+        one.program = Node(one.folder).program
+        one.start()
+        self.wait_for_peers([one, two])
+        import_image(one, "meter", IMAGES["meter"], "--public")
+        self.wait_for_inventories(one, two)
+        self.registry.down = True
+        self.assert_pulls(two, "meter")
+
+    def test_every_member_lists_and_serves_an_imported_module(self):
+        proxy = self.serve(ModuleProxy())
+        proxy.hook = lambda request: (404, {"Content-Type": "text/plain"}, b"not found")
+        one, two = self.cluster(2, f'copies = 1\n[go]\nupstreams = "{proxy.url}"\n{STAFF}')
+        for module, options, login in ("example.test/open", ["--public"], None), ("example.test/closed", [], token("staff")):
+            files = {"v1.0.0.mod": f"module {module}\n".encode(), "v1.0.0.zip": module_zip(module)}
+            shutil.rmtree(one.folder / "download", ignore_errors=True)
+            (folder := one.folder / "download" / module / "@v").mkdir(parents=True)
+            for name, data in files.items():
+                (folder / name).write_bytes(data)
+            one.command("import", *options, one.folder / "download")
+            self.assertEqual(self.expect(two.ask("GET", f"/{module}/@v/list", login), 200).body, b"v1.0.0\n")
+            for path in "@latest", "@v/v1.0.0.info":
+                self.assertEqual(json.loads(self.expect(two.ask("GET", f"/{module}/{path}", login), 200).body)["Version"], "v1.0.0")
+            for name, data in files.items():
+                self.assertEqual(self.expect(two.ask("GET", f"/{module}/@v/{name}", login), 200).body, data)
+        for file in "list", "v1.0.0.zip":
+            self.expect(two.ask("GET", f"/example.test/closed/@v/{file}"), 401, 403, 404)
