@@ -37,10 +37,10 @@ import Upstream
         var state = Responsiveness()
         state.answered(after: nil, now: start + .seconds(1))
         state.failed(since: start)
-        #expect(!state.isFailing)
+        #expect(state.lastFailure == nil)
         state.failed(since: start + .seconds(2))
-        #expect(state.isFailing)
+        #expect(state.lastFailure == start + .seconds(2))
         state.answered(after: nil, now: start + .seconds(3))
-        #expect(!state.isFailing)
+        #expect(state.lastFailure == nil)
     }
 }

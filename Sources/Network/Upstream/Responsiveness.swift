@@ -15,8 +15,8 @@ package struct Responsiveness: Sendable, Equatable {
     private var responseTime: Duration?
     private var lastAnswer: Instant?
     private var silence: Range<Instant>?
-    /// Whether a request could not connect, and no response has arrived since it was sent.
-    package private(set) var isFailing = false
+    /// When the last request that could not connect was sent, unless a response has arrived since.
+    package private(set) var lastFailure: Instant?
 
     package init() {}
 
@@ -25,14 +25,14 @@ package struct Responsiveness: Sendable, Equatable {
     package mutating func answered(after duration: Duration?, now: Instant) {
         lastAnswer = now
         silence = nil
-        isFailing = false
+        lastFailure = nil
         guard let duration else { return }
         responseTime = max(duration, responseTime.map { ($0 * 3 + duration) / 4 } ?? duration)
     }
 
     /// Records that a request sent at `start` found no working server.
     package mutating func failed(since start: Instant) {
-        if !hasAnswered(since: start) { isFailing = true }
+        if !hasAnswered(since: start) { lastFailure = start }
     }
 
     /// Presumes that the upstream is silent from `start` until it responds.

@@ -29,6 +29,8 @@ extension UpstreamPool {
     /// The time limit of one probe, and the shortest time between two probes of a silent upstream.
     private static let probeLimit = Duration.seconds(3)
     private static let probeInterval = Duration.seconds(1)
+    /// For this long, a failed connection answers `responds` without another probe.
+    private static let failureLifetime = Duration.milliseconds(250)
 
     /// Returns whether the upstream has fallen silent and has not answered a probe since. Probes continue for
     /// `Responsiveness.memory` after the last call that returned true.
@@ -41,7 +43,7 @@ extension UpstreamPool {
     /// Returns whether the latest evidence shows that the upstream is down, even if its circuit breaker is closed.
     package func seemsDown(_ upstream: Upstream) -> Bool {
         let state = responses[upstream]
-        return state.isFailing || state.isSilent(now: .now) || isBackingOff(upstream)
+        return state.lastFailure != nil || state.isSilent(now: .now) || isBackingOff(upstream)
     }
 
     /// Presumes that the upstream is silent, and probes it until it responds.
@@ -91,6 +93,9 @@ extension UpstreamPool {
     package func responds(_ upstream: Upstream, within limit: Duration) async -> Bool {
         guard upstream.base.origin != .site else { return true }
         let start = ContinuousClock.now
+        if let failure = responses[upstream].lastFailure, start - failure < Self.failureLifetime {
+            return false
+        }
         let timeout = responses[upstream].timeout(retryPolicy, atMost: limit)
         if let isUp = await sharedProbe(of: upstream, within: timeout) { return isUp }
         if Task.isCancelled || responses.showsLife(upstream, since: start) { return true }
@@ -109,7 +114,12 @@ extension UpstreamPool {
         let request = Task { result.fulfil((try? await transport.probe(upstream)) != nil) }
         defer { request.cancel() }
         guard let isUp = try? await result.value(within: Self.probeLimit) else { return false }
-        if isUp { answered(upstream) } else { responses.update(upstream) { $0.failed(since: start) } }
+        if isUp {
+            answered(upstream)
+        } else {
+            responses.update(upstream) { $0.failed(since: start) }
+            suspect(upstream, since: start)
+        }
         return isUp
     }
 }

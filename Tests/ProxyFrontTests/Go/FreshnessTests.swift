@@ -310,12 +310,16 @@ import Upstream
             settings.breaker.initialBackoff = .seconds(3600)
             settings.breaker.maximumBackoff = .seconds(3600)
             try await TestNode.running(settings) { node in
+                let start = ContinuousClock.now
                 #expect(await node.get("/example.com/toy/@v/v1.0.0.info").status == 504)
                 try await waitUntil { node.pool.health.map(\.state) == [.backingOff] }
                 for minor in 1...20 {
                     #expect(await node.get("/example.com/toy/@v/v1.\(minor).0.info").status == 503)
                 }
-                #expect(upstream.asked.map(\.path) == ["/example.com/toy/@v/v1.0.0.info", "/"])
+                // The others are probes, of which one is pending at a time to notice the end of the silence.
+                let paths = upstream.asked.map(\.path)
+                #expect(paths.filter { $0 != "/" } == ["/example.com/toy/@v/v1.0.0.info"])
+                #expect(paths.count <= 3 + Int((.now - start) / .seconds(3)))
                 #expect(node.pool.health.map(\.state) == [.backingOff])
             }
         }

@@ -72,6 +72,7 @@ import Upstream
 
     @Test func usesClientCredentialAfterRepositoryBecomesPrivate() async throws {
         try await onHeldList(headers: client) { node, registry in
+            try await node.cacheAnotherPublicRepository(of: "quay.io", in: registry)
             registry.change(Self.repository) { $0.secret = Self.alice }
             #expect(await node.ask(path, headers: client).text == Self.listing("1"))
             #expect(registry.asked.last == "TAGS \(Self.repository) client alice")

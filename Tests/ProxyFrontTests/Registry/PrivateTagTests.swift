@@ -27,6 +27,7 @@ extension PrivateContentTests {
     @Test func acceptsValidCredentialImmediatelyAfterRepositoryBecomesPrivate() async throws {
         try await onPrivate(nil) { node, registry in
             #expect(await node.ask(path, headers: client).status == 200)
+            try await node.cacheAnotherPublicRepository(of: "quay.io", in: registry)
             registry.change("quay.io/corp/app") { $0.secret = Self.alice }
             node.clock.advance(seconds: 1000)
             #expect(await node.ask(path, headers: client).body == image.manifest)

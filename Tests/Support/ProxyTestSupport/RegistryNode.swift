@@ -114,6 +114,13 @@ struct RegistryNode: Sendable {
         }
     }
 
+    /// Caches an image by which the node can tell that a refusal concerns a single repository.
+    func cacheAnotherPublicRepository(of host: String, in registry: FakeRegistry) async throws {
+        let image = TestImage("bystander")
+        registry.change("\(host)/other/tool") { image.add(to: &$0, tags: ["1"]) }
+        try await pull("\(host)/other/tool", "1", image)
+    }
+
     /// Asks as a client does. The answer is what the server makes of it: conditions, ranges and HEAD included.
     func ask(
         _ path: String, _ method: HTTPMethod = .get, headers: Headers = [:]
