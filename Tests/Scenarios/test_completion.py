@@ -13,6 +13,7 @@ from cluster import ClusterScenario
 from docker_model import Docker29
 from harness import ROOT, Scenario, basic, wait_until
 from layer_updates import below
+from test_tunnel_fallback import NAME, RealRegistry
 from upstreams import Registry, digest_of, error
 
 KIB = 1 << 10
@@ -145,6 +146,25 @@ class Pulls(Images, Scenario):
         self.assert_nothing_more_is_fetched()
         self.assertEqual([self.downloads(digest_of(layer(tag))) for tag in "123"], [0, 1, 0])
 
+    def test_a_client_does_not_wait_for_a_completion_that_hangs(self):
+        node = self.node(self.start_registry())
+        image, other = self.publish("app", BASE, layer(1)), self.publish("other", layer(2), layer(3))
+        release = threading.Event()
+        self.addCleanup(release.set)
+
+        def hang_for_base(request):
+            if digest_of(BASE) in request.path:
+                release.wait()
+
+        self.registry.hook = hang_for_base
+        self.pull(node, image, layer(1))
+        wait_until(lambda: self.downloads(digest_of(BASE)), "the completion begins")
+        self.pull(node, other, layer(3))
+        self.wait_until_whole(node, other)
+        release.set()
+        self.get(node, image, "blobs", digest_of(BASE))
+        self.assertEqual(self.downloads(digest_of(BASE)), 1)
+
     def test_a_metered_node_fetches_no_layer_and_no_large_attestation(self):
         node = self.node(f"[bandwidth]\nmetered = true\n{self.start_registry()}")
         small, large = self.publish("small", BASE, layer(1)), self.publish("large", BASE, layer(2), padding=2 << 20)
@@ -275,6 +295,27 @@ class Restarts(Images, Scenario):
         self.wait_until_whole(node, image)
         for digest in digest_of(b"base"), image.attestations["amd64"].digest:
             self.assertEqual(self.downloads(digest), 1)
+
+
+class Tunnels(Images, RealRegistry):
+    def test_a_pull_is_completed_unless_the_registry_has_served_a_layer_past_the_node(self):
+        RealRegistry.start_registry(self)
+        real, source = self.registry, self.serve(Registry())
+        node = self.node(source.table(NAME))
+        docker = self.save_docker_settings(node, registryAuthorities={NAME: self.certificate.pem})
+        own, past = layer("own"), layer("past")
+        self.publish("mixed", BASE, own, past)
+        self.registry = source
+        served, mixed = self.publish("served", layer("skipped"), own), self.publish("mixed", BASE, own, past)
+        del source.blobs["mixed", digest_of(past)]
+        for image, layers in (mixed, [own, past]), (served, [own]):
+            session = docker.session(f"{image.name}:pull")
+            for path in "manifests/1", f"manifests/{image.own.digest}", *(f"blobs/{digest_of(blob)}" for blob in layers):
+                self.expect(docker.ask("GET", f"/v2/{image.name}/{path}", session), 200)
+        wait_until(lambda: self.downloads(served.attestations["amd64"].digest), "the node completes the pull that it has served")
+        time.sleep(SETTLING)
+        self.assertEqual(self.downloads(digest_of(BASE)), 0)
+        self.assertEqual([path for _, path, _ in real.requests if "/blobs/" in path][-1:], [f"/v2/mixed/blobs/{digest_of(past)}"])
 
 
 class Zone(Images, ClusterScenario):
