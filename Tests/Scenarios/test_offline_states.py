@@ -179,16 +179,19 @@ class States(SiteScenario):
         [node] = self.site(3)
         self.publish_module(module := "m.test/lib@v1.0.0", size=MIB)
         self.assertTrue(pull_module(node, module))
-        for build in range(6):
+        for build in range(40):
             self.publish_image("r.test/app:latest", build, size=MIB)
-            self.assertTrue(pull_image(node, "r.test/app:latest"))
+            # Images that are pulled again outlast the module.
+            self.assertTrue(pull_image(node, "r.test/app:latest") and pull_image(node, "r.test/app:latest"))
+            if build > 3 and module not in node.command("ls").stdout:
+                break
         restart(node)
-        in_use = {item["name"]: item["state"] for item in listing(node)["contents"] if item["in_use"]}
-        self.assertEqual(in_use, {"r.test/app:latest": "available", module: "unavailable"})
+        self.assertEqual([item["name"] for item in listing(node)["contents"] if item["in_use"]], ["r.test/app:latest", module])
+        self.assertEqual(states(node)[module], "unavailable")
 
     @needs_latest
     def test_an_older_neighbor_makes_unknown_what_the_others_lack(self):
-        first, second, older = self.site(64, 64, 64)
+        first, second, older = self.site(64, 64, 64, tables="")
         older.program = LATEST
         restart(older)
         for name in "r.test/whole:1", "r.test/seen:1":

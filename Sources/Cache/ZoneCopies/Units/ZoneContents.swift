@@ -10,6 +10,9 @@ package struct ZoneContents: Sendable {
         var value: Value
     }
 
+    /// The milliseconds after a tag has moved in which running pulls, and the move itself, still read its last build.
+    private static let moveGrace: Int64 = 60_000
+
     private(set) var tags: [ContentUnit: [Held<Holding.Tag>]] = [:]
     private(set) var manifests: [PartKey: Holding.Manifest] = [:]
     /// The nodes that have each manifest and blob.
@@ -94,7 +97,9 @@ package struct ZoneContents: Sendable {
             guard let manifest = manifests[PartKey(digest, in: repository)] else { break }
             use = manifest.use
             // Clients asked for the tag, which has moved on. Only a later request was one for this build.
-            if manifest.wasTagged, let time = use.time, time <= lastTagged[repository] ?? .min {
+            if manifest.wasTagged, let time = use.time, let moved = lastTagged[repository],
+                time <= moved + Self.moveGrace
+            {
                 use.time = nil
             }
         }
