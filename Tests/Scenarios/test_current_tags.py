@@ -134,6 +134,21 @@ class Silence(TagScenario):
         for node in one, two, three:
             wait_until(lambda node=node: self.pull(node) == NEW.digest, "the node notices the end of the outage", 10)
 
+    def test_a_client_with_a_login_does_not_wait_for_a_neighbors_image(self):
+        one, two = self.start(2)
+        self.registry.add("app", "next", NEW)
+        for tag in "prod", "next":
+            self.pull(one, reference=tag)
+        self.wait_for_inventories(one, two)
+        self.silence(self.registry)
+        self.pull(one)
+        time.sleep(0.5)
+        digest, seconds = timed(lambda: self.pull(two, {"Authorization": LOGIN}))
+        self.assertEqual(digest, OLD.digest)
+        reply, more = timed(lambda: two.ask("GET", f"{APP}/blobs/{NEW.layer_digest}", LOGIN))
+        self.assertEqual(reply.body, NEW.layer)
+        self.assertLess(seconds + more, 2)
+
     def test_a_node_whose_own_link_works_is_not_misled(self):
         one, two = self.start(2)
         dead = self.serve(Registry())

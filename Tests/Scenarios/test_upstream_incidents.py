@@ -7,6 +7,7 @@ import sqlite3
 import tarfile
 from contextlib import closing
 
+from attested_images import attestation_of
 from client_nodes import OPEN_TO_CLIENTS, ClientNodeScenario, problems
 from harness import ROOT, Node, basic, token, token_table, wait_until
 from requirements import LATEST, needs_latest
@@ -194,6 +195,17 @@ class Imports(IncidentScenario):
         one.stop()
         for self.registry.down in False, True:
             self.assert_pulls(two, "meter", Image("meter again"))
+
+    def test_the_attestation_of_an_import_has_no_referrers_if_the_registry_refuses_its_repository(self):
+        one, two = self.hub_nodes(2)
+        self.assert_pulls(two, "a")
+        self.registry.closed = {"meter"}
+        attestation = attestation_of(IMAGES["meter"], 0)
+        import_image(one, "meter", attestation, "--public")
+        for node in one, two:
+            self.assert_pulls(node, "meter", attestation)
+            self.expect(node.ask("GET", f"/v2/{HOST}/meter/manifests/{attestation.digest.replace(':', '-')}"), 404)
+            self.assertEqual(json.loads(self.expect(node.ask("GET", f"/v2/{HOST}/meter/referrers/{attestation.digest}"), 200).body)["manifests"], [])
 
     def test_a_copy_outlives_the_importer(self):
         one, two, three = self.hub_nodes(3, copies=2)

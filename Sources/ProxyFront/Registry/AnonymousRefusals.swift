@@ -78,13 +78,11 @@ final class AnonymousRefusals: Sendable {
         if let cached { return cached.access == .public && !cached.isImported }
         let own =
             (try? await CachedTagNames.public.entries(repository.description, in: coordinator.store)) ?? []
-        if own.contains(where: { !$0.reference.isImported }) { return true }
+        guard own.isEmpty else { return own.contains { !$0.reference.isImported } }
         // A repository whose images are pulled by digest has no tags.
         let links = try? await coordinator.store.references(
             prefix: "\(Repository.prefix)\(repository)@", after: "", limit: 16)
-        if own.isEmpty, links?.contains(where: { $0.access == .public && $0.origin != .imported }) == true {
-            return true
-        }
+        if links?.contains(where: { $0.access == .public && $0.origin != .imported }) == true { return true }
         return await !CachedTagNames.public.ofNeighbors(repository.description, coordinator.peers).isEmpty
     }
 

@@ -171,9 +171,20 @@ final class ListEndpoint: Sendable {
             return Found(entries: shown, access: found.content.reference.access, stale: found.stale)
         } catch {
             // If the registry itself responds "not found", the list is empty.
-            guard error.isNotFound else { throw admitted.error(error) }
+            if error.isNotFound { return Found() }
+            // Some registries refuse the repositories that they do not know, such as that of an import.
+            guard error.needsAuthentication, await manifestStore.isAttestation(digest, in: repository),
+                await hasImportedTag(admitted)
+            else { throw admitted.error(error) }
             return Found()
         }
+    }
+
+    private func hasImportedTag(_ admitted: AdmittedRequest) async -> Bool {
+        let tags = try? await CachedTagNames.all.entries(
+            admitted.repository.description, in: coordinator.store,
+            includesPrivate: admitted.admission.includesPrivate)
+        return tags?.contains(where: \.reference.isImported) ?? false
     }
 
     /// - Parameter query: the parameters of the request, which the link to the next page repeats.

@@ -20,6 +20,7 @@ struct ManifestFetch: Sendable {
     /// a manifest is a failure.
     func probe(_ reference: ManifestReference, of repository: Repository) -> RepositoryAccess.Probe {
         { requester async throws(UpstreamFailure) in
+            if requester == .anonymous { try source.failIfSilent(repository.registry) }
             let metadata = try await source.head(reference, of: repository, accept: [], as: requester)
             guard metadata.isOfManifest else {
                 throw .unusable(
@@ -127,6 +128,16 @@ struct ManifestFetch: Sendable {
             digest: digest, bytes: file.bytes, mediaType: content?.type(told: type) ?? type, content: content,
             access: metadata.map { access.learn($0.access, of: repository) } ?? file.metadata.access,
             origin: file.peer.origin, tagTime: metadata?.tagTime)
+    }
+}
+
+extension RegistrySource {
+    /// Keeps a client with credentials from waiting for a silent registry just to learn whether it needs them.
+    func failIfSilent(_ registry: RegistryHost) throws(UpstreamFailure) {
+        guard (self as? any RegistryConnections)?.connection(to: registry)?.isPresumedSilent == true else {
+            return
+        }
+        throw .unreachable(upstream: registry.text, reason: "it has stopped responding")
     }
 }
 
