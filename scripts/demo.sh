@@ -4,14 +4,14 @@
 # shellcheck source=common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-# Release 0.5.0 cannot write the token file with which the demo's nodes join.
-supports_demo() { [[ $("$1" help cluster init 2>/dev/null) == *--token-file* ]]; }
+# Release 0.6.0 neither completes images nor lists those of the site.
+supports_demo() { [[ $("$1" help ls 2>/dev/null) == *--site* ]]; }
 
 # Prints the program to use, or nothing if it has to be built.
 find_program() {
     local program version release=$root/.build/release/edgenode
     if [ -n "${EDGENODE:-}" ]; then
-        local remedy="Set it to the path of edgenode 0.6.0 or newer, or unset it to build from source."
+        local remedy="Set it to the path of edgenode 0.7.0 or newer, or unset it to build from source."
         program=$(type -P "$EDGENODE") || fail "EDGENODE is not an executable file: $EDGENODE" "$remedy"
         version=$("$program" --version 2>&1) || fail "$program does not run: $version" "$remedy"
         supports_demo "$program" || fail "EDGENODE names a program that is too old for the demo (${version%%$'\n'*})." "$remedy"
@@ -23,7 +23,7 @@ find_program() {
         if supports_demo "$program"; then
             realpath --no-symlinks "$program"
         else
-            say "note: $program is too old for the demo, which needs 0.6.0 or newer. Building from source instead."
+            say "note: $program is too old for the demo, which needs 0.7.0 or newer. Building from source instead."
         fi
     fi
 }

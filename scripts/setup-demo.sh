@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Downloads skopeo, and two versions of the packages in the demo's image, from this machine's apt sources into .cache/demo.
+# Downloads skopeo, the packages of the demo's base image, and two versions of those above it, from apt's sources into .cache/demo.
 # It installs nothing and needs no root, so it can run during a build.
 # shellcheck source=common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 export LC_ALL=C
 
 packages=(libc6 libcrypt1 perl-base tzdata)
+base=(base-files bash libtinfo6)
 target=$cache/demo
 options=(-o "Dir::Cache=$target/apt" -o Dir::Cache::pkgcache=packages.bin -o Acquire::Languages=none)
 
@@ -31,6 +32,7 @@ download_to() {
 
 download_all() {
     local package previous=() libraries
+    download_to base "${base[@]}" || return
     download_to current "${packages[@]}" || return
     for package in "${packages[@]}"; do previous+=("$package=$(previous_version "$package")"); done
     download_to previous "${previous[@]}" || return
@@ -40,7 +42,7 @@ download_all() {
     download_to apt/skopeo skopeo "${libraries[@]}"
 }
 
-is_current "$target" "${packages[*]}" && exit
+is_current "$target" "${base[*]} ${packages[*]}" && exit
 command -v apt-get >/dev/null ||
     fail "The demo downloads its content with apt-get, which this system lacks." "Run it in a Debian 12 container."
 { mkdir -p "$cache" && [ -w "$cache" ]; } || fail "Cannot write to $cache." "Run the demo in a clone that you own."
@@ -60,4 +62,4 @@ if ! download_all 2>"$log"; then
 fi
 for package in "$target"/apt/skopeo/*.deb; do dpkg-deb --extract "$package" "$target/skopeo"; done
 rm -rf "$target/apt"
-echo "${packages[*]}" >"$target/.stamp"
+echo "${base[*]} ${packages[*]}" >"$target/.stamp"

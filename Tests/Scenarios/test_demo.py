@@ -19,15 +19,17 @@ class Demo(unittest.TestCase):
     def check_cluster(self, output):
         """The demo compares each pulled layer with the pushed one, and its relay counts the bytes on the link."""
         pulls = re.findall(r"(edge\d) served (\S+) intact: a layer of ([\d,]+) bytes, with ([\d,]+) bytes over the link", output)
-        self.assertEqual([pull[:2] for pull in pulls], [("edge1", "4.1"), ("edge2", "4.1"), ("edge1", "4.2"), ("edge3", "4.2")], output)
-        first, neighbor, update, offline = (int(crossed.replace(",", "")) / int(size.replace(",", "")) for *_, size, crossed in pulls)
+        self.assertEqual([pull[:2] for pull in pulls], [("edge1", "4.1"), ("edge2", "4.1"), ("edge1", "4.2")], output)
+        first, neighbor, update = (int(crossed.replace(",", "")) / int(size.replace(",", "")) for *_, size, crossed in pulls)
         self.assertEqual(len(re.findall(r"(?m)^ +edge[23] .* alive ", output)), 2, output)
         self.assertTrue(1 <= first < 1.05, output)
         self.assertLess(neighbor, 0.01, output)
         self.assertTrue(0 < update < 0.5, output)
         self.assertIn("as missing chunks", output)
-        self.assertRegex(output, r"registry\$ kill -KILL \d+\nedge1\$ kill -KILL \d+\nlaptop\$ skopeo .*\n(    .*\n)*edge3 served")
-        self.assertEqual(offline, 0, output)
+        self.assertRegex(output, r"registry\$ kill -KILL \d+\nedge1\$ kill -KILL \d+\nnew-pc\$ skopeo .*\n(    .*\n)*edge3 served all of 4.2")
+        base, crossed = (int(text.replace(",", "")) for text in re.search(r"base layer of ([\d,]+) bytes, with ([\d,]+)", output).groups())
+        self.assertTrue(1 <= crossed / base < 1.05, output)
+        self.assertIn("2 can be pulled offline; 2 also after losing any one node", output)
 
     def test_the_page_stays_up_until_ctrl_c(self):
         home = Path(self.enterContext(tempfile.TemporaryDirectory()))

@@ -9,7 +9,7 @@ import unittest
 from pathlib import Path
 
 SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
-CURRENT = '[ "$1" = help ] && echo "USAGE: edgenode cluster init [--token-file <file>]" || echo 0.6.0'
+CURRENT = '[ "$1" = help ] && echo "USAGE: edgenode ls [--site]" || echo 0.6.0'
 # Opening the FIFO blocks until the downloads open it too, so both must run at the same time.
 SWIFT = '[ "$1" = build ] || exit 1; cat fifo >download.pid; echo "swift $*"; '
 

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from .image import check_layer, write_image
+from .image import TILL_COMMAND, check_layer, root_filesystem, write_image
 from .link import LINK_MBITS, Link
 from .machine import TIMEOUT_SECONDS, Machine, free_port
 
@@ -32,8 +32,8 @@ def wait_until(condition: Callable[[], bool], description: str) -> None:
 class Cluster:
     def __init__(self, work: Path, program: Path, skopeo: Path, cleanup: contextlib.ExitStack) -> None:
         self.cleanup = cleanup
-        self.registry, self.developer, self.laptop, *self.nodes = (
-            Machine(work / name, program, skopeo, cleanup) for name in ("registry", "developer", "laptop", "edge1", "edge2", "edge3")
+        self.registry, self.developer, self.laptop, self.new_machine, *self.nodes = (
+            Machine(work / name, program, skopeo, cleanup) for name in ("registry", "developer", "laptop", "new-pc", "edge1", "edge2", "edge3")
         )
         self.addresses: dict[Machine, str] = {}
         self.layers: dict[str, Path] = {}
@@ -65,10 +65,22 @@ class Cluster:
     def knows_all_members(self, node: Machine) -> bool:
         return sum(peer["state"] == "alive" for peer in node.query("peers").get("peers", [])) == len(self.nodes) - 1
 
+    def reference(self, machine: Machine, image: str) -> str:
+        return f"docker://{self.addresses[machine]}/{REGISTRY}/{image}"
+
+    def push_base(self, packages: Path) -> None:
+        self.base_files = root_filesystem(packages)
+        [self.base_layer] = write_image(self.developer.home / "base", [self.base_files], ["/bin/bash"])
+        self.developer.run(f"skopeo copy -q --dest-tls-verify=false dir:base {self.reference(self.registry, 'base:12')}")
+
     def push(self, version: str, packages: Path) -> None:
-        self.layers[version] = write_image(self.developer.home / f"till-{version}", packages, version)
-        image = f"{self.addresses[self.registry]}/{REGISTRY}/till:{version}"
-        self.developer.run(f"skopeo copy -q --dest-tls-verify=false dir:till-{version} docker://{image}")
+        tars = [self.base_files, root_filesystem(packages, version)]
+        self.layers[version] = write_image(self.developer.home / f"till-{version}", tars, TILL_COMMAND)[-1]
+        self.developer.run(f"skopeo copy -q --dest-tls-verify=false dir:till-{version} {self.reference(self.registry, f'till:{version}')}")
+
+    def give_base_to_laptop(self) -> None:
+        print("A laptop has pulled the base image before there were any nodes:")
+        self.laptop.run(f"skopeo copy -q --src-tls-verify=false {self.reference(self.registry, 'base:12')} oci:images:base")
 
     def delete(self, version: str) -> None:
         """A registry that still had this version would send the next one as a delta."""
@@ -76,27 +88,39 @@ class Cluster:
         self.registry.run("edgenode gc --purge")
 
     def pull(self, node: Machine, version: str) -> None:
-        """Pulls into an empty directory, and prints the bytes that crossed the link meanwhile."""
-        before, layer, pulled = self.link.count, self.layers[version], self.laptop.home / "pulled"
-        shutil.rmtree(pulled, ignore_errors=True)
-        self.laptop.run(f"skopeo copy -q --src-tls-verify=false docker://{self.addresses[node]}/{REGISTRY}/till:{version} dir:pulled")
-        check_layer(pulled, layer)
+        """Pulls on the laptop, which has only the base layer, and prints the bytes that crossed the link meanwhile."""
+        before, layer, blobs = self.link.count, self.layers[version], self.laptop.home / "images/blobs/sha256"
+        (blobs / layer.name).unlink(missing_ok=True)
+        self.laptop.run(f"skopeo copy -q --src-tls-verify=false {self.reference(node, f'till:{version}')} oci:images:till")
+        check_layer(blobs, layer)
         crossed = self.link.count - before
         print(f"{node.home.name} served {version} intact: a layer of {layer.stat().st_size:,} bytes, with {crossed:,} bytes over the link.")
+
+    def pull_whole(self, node: Machine, version: str) -> None:
+        self.new_machine.run(f"skopeo copy -q --src-tls-verify=false {self.reference(node, f'till:{version}')} dir:pulled")
+        for layer in self.base_layer, self.layers[version]:
+            check_layer(self.new_machine.home / "pulled", layer)
+        print(f"{node.home.name} served all of {version} intact, including the base layer that no client had ever asked the site for.")
+
+    def state(self, version: str) -> str:
+        states = {entry["name"]: entry["state"] for entry in self.nodes[0].query("ls --site")["contents"]}
+        return str(states.get(f"{REGISTRY}/till:{version}", "unknown"))
+
+    def wait_for_base(self, version: str) -> None:
+        before = self.link.count
+        wait_until(lambda: self.state(version) in ("available", "safe"), "the site has the whole image")
+        print(f"The site fetched the base layer of {self.base_layer.stat().st_size:,} bytes, with {self.link.count - before:,} bytes over the link.")
 
     def explain(self, node: Machine, version: str) -> None:
         node.run(f"edgenode why {REGISTRY}/till:{version}", show="^ +layer ")
 
     def wait_for_copies(self) -> None:
-        size = sum(layer.stat().st_size for layer in self.layers.values())
-
         def is_safe() -> bool:
-            survival = self.nodes[0].query("status")["node"]["survival"]
-            # The figure may be from before the last pull, and is then too small.
-            return not survival["unknown"] and not survival["at_risk"] and survival["total"]["bytes"] >= size
+            images = self.nodes[0].query("status")["node"]["offline"].get("images", {})
+            return bool(images.get("safe") == len(self.layers))
 
-        wait_until(is_safe, "the content has a second copy")
-        self.nodes[0].run("edgenode status", show="(?i)surviv|outage")
+        wait_until(is_safe, "the images have a second copy")
+        self.nodes[0].run("edgenode status", show="^offline")
 
     def lose_registry_and_first_node(self) -> None:
         self.link.cut()

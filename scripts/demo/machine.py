@@ -26,6 +26,11 @@ def abbreviate_tokens(text: str) -> str:
     return re.sub(r"(edgenode(?:_|-site-)[\w-]{4})[\w-]{20,}", r"\1...", text)
 
 
+def report_crash(log: Path) -> None:
+    if report := re.search(r"(?ms)^edgenode \S+ crashed: .*", log.read_text()):
+        raise SystemExit(f"error: the node of {log.parent.name} crashed:\n{report[0]}")
+
+
 class Machine:
     """Shows and runs commands. They inherit no variable, and use no configuration or data outside `home`."""
 
@@ -85,7 +90,7 @@ class Machine:
 
     def query(self, command: str) -> Any:
         """Returns the JSON output of an edgenode command, which is not shown."""
-        words = [*self.programs["edgenode"], command, "--json"]
+        words = [*self.programs["edgenode"], *command.split(), "--json"]
         result = subprocess.run(words, env=self.environment, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
         try:
             return json.loads(result.stdout)
@@ -100,6 +105,7 @@ class Machine:
     def start_node(self) -> None:
         log = self.home / "node.log"
         self.node = process = self.spawn("edgenode run &", log)
+        self.cleanup.callback(report_crash, log)
         deadline = time.monotonic() + 120
         while "serving url=" not in log.read_text():
             if process.poll() is not None or time.monotonic() > deadline:

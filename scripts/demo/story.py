@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .cluster import Cluster
-from .image import check_layer, versions, write_image
+from .image import TILL_COMMAND, check_layer, root_filesystem, versions, write_image
 from .link import LINK_MBITS, Link
 from .machine import Machine, free_port
 
@@ -73,7 +73,7 @@ class Fleet:
         shutil.copy(self.shop.home / "data/site/tls/root.crt", self.till.home / "ca.crt")
 
     def roll_out(self, version: str, packages: Path) -> Release:
-        layer = write_image(self.ci.home / f"till-{version}", packages, version)
+        [layer] = write_image(self.ci.home / f"till-{version}", [root_filesystem(packages, version)], TILL_COMMAND)
         image = f"localhost:{self.office_port}/site/till:{version}"
         before = self.link.count
         self.ci.run(f"skopeo copy -q --dest-cert-dir . dir:till-{version} docker://{image}")
@@ -130,13 +130,16 @@ def ignore_signals() -> None:
 
 def show_cluster(cluster: Cluster, downloads: Path) -> None:
     edge1, edge2, edge3 = cluster.nodes
-    heading("1/10 A registry, which is an edgenode too, has release 4.1 of a till's software: a Perl script with its runtime")
+    heading("1/10 A registry, which is an edgenode too, has release 4.1 of a till's software: a Perl script on a base image")
     cluster.start_registry()
+    cluster.push_base(downloads / "base")
     cluster.push("4.1", downloads / "previous")
+    cluster.give_base_to_laptop()
     heading("2/10 At the other end of a slow link, three nodes join by a seed list")
     cluster.join_nodes()
-    heading("3/10 A laptop pulls through edge1, which fetches the image. edge2 then gets it from its neighbor")
+    heading("3/10 The laptop pulls through edge1, and skips the base layer. The site fetches that by itself. edge2 asks its neighbors")
     cluster.pull(edge1, "4.1")
+    cluster.wait_for_base("4.1")
     cluster.pull(edge2, "4.1")
     heading("4/10 The registry replaces 4.1 with 4.2, which crosses the link as the chunks that the nodes lack")
     print_changes(downloads / "previous", downloads / "current")
@@ -144,10 +147,10 @@ def show_cluster(cluster: Cluster, downloads: Path) -> None:
     cluster.push("4.2", downloads / "current")
     cluster.pull(edge1, "4.2")
     cluster.explain(edge1, "4.2")
-    heading("5/10 The nodes make a second copy. Then the registry and edge1 die, and the laptop pulls through edge3")
+    heading("5/10 The nodes make a second copy. Then the registry and edge1 die, and a new machine pulls through edge3")
     cluster.wait_for_copies()
     cluster.lose_registry_and_first_node()
-    cluster.pull(edge3, "4.2")
+    cluster.pull_whole(edge3, "4.2")
 
 
 def show_rollout(fleet: Fleet, downloads: Path) -> None:
