@@ -12,12 +12,12 @@ REPORTING = {VARIABLE: os.environ[VARIABLE]} if VARIABLE in os.environ else {}
 REPORT = re.compile(r"edgenode \S+ crashed: .*(?:\n.*\[0x[0-9a-f]+\]$)*|edgenode\S*: .*(?:status=\d+/(?:SEGV|BUS|ILL|TRAP|ABRT|FPE|SYS)|OOM killer).*", re.MULTILINE)
 
 
-def fail(report):
+def fail(report, details=()):
     """The file fails the suite even if the test catches the error."""
     if REPORTING:
         with open(REPORTING[VARIABLE], "a") as file:
             print(report, file=file)
-    raise AssertionError(report)
+    raise AssertionError("\n".join([report, *details]))
 
 
 def check_log(text):
@@ -45,7 +45,7 @@ class WatchedProcess(subprocess.Popen):
             self.expected_signals.add(number)
             with open(self.log_path, errors="replace") as log:
                 reports = REPORT.findall(log.read())
-            fail("\n".join([f"a node died of {signal.Signals(number).name}, which no test sent", *reports]))
+            fail(f"a node died of {signal.Signals(number).name}, which no test sent", reports)
 
     def stop(self):
         self.kill()

@@ -11,13 +11,22 @@ from pathlib import Path
 from harness import PROGRAM, ROOT
 from requirements import needs_root, needs_tools
 
-# The node reads address 0 on an event loop's thread as soon as a client connects.
+# Once the file `crash` is in the node's home, an event loop reads address 0 instead of waiting for events.
 FAULT = """
-int accept4(void) { return *(volatile int *)0; }
-int accept(void) { return *(volatile int *)0; }
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+int epoll_wait(int poller, struct epoll_event *events, int count, int timeout) {
+    char thread[16];
+    prctl(PR_GET_NAME, thread);
+    if (thread[0] == 'N' && chdir(getenv("HOME")) == 0 && access("crash", F_OK) == 0) return *(volatile int *)0;
+    return epoll_pwait(poller, events, count, timeout < 0 ? 100 : timeout, NULL);
+}
 """
 RESTART = """
-import contextlib, os, signal, socket, subprocess
+import contextlib, os
 from harness import Scenario
 
 class Restart(Scenario):
@@ -28,7 +37,7 @@ class Restart(Scenario):
         {prepare}
         node.start()
         {end}
-        node.process.wait()
+        node.process.wait(60)
         node.environment = environment
         with contextlib.suppress(AssertionError):
             node.stop()
@@ -63,11 +72,11 @@ class Crashes(unittest.TestCase):
     def test_a_segmentation_fault_fails_the_run_with_a_backtrace(self):
         library = self.folder / "fault.so"
         subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, "-xc", "-"], input=FAULT, text=True, check=True)
-        prepare, end = f"node.environment['LD_PRELOAD'] = '{library}'", "socket.create_connection(('127.0.0.1', node.port)).close()"
+        prepare, end = f"node.environment['LD_PRELOAD'] = '{library}'", "node.write('crash', '')"
         status, output = self.run_suite(RESTART.format(prepare=prepare, end=end))
         self.assertEqual((status, output.splitlines()[-1]), (1, "1 passed, 1 failed, 0 skipped"), output)
-        self.assertRegex(output, r"FAILED: Scenarios.test_inner.Restart\n +edgenode \S+ crashed: SIGSEGV at address 0x0 in thread \S+\n")
-        self.assertRegex(output, r"accept4? \(fault.so\)\n(.*\n)*.*SelectableEventLoop")
+        self.assertRegex(output, r"FAILED: Scenarios.test_inner.Restart\n +edgenode \S+ crashed: SIGSEGV at address 0x0 in thread NIO-\S+\n")
+        self.assertRegex(output, r"epoll_wait \(fault.so\)\n(.*\n)*.*SelectableEventLoop")
 
     def test_only_a_kill_by_the_test_is_accepted(self):
         status, output = self.run_suite(RESTART.format(prepare="", end="node.process.kill()"))
@@ -81,4 +90,4 @@ class Crashes(unittest.TestCase):
     def test_a_crash_of_a_service_fails_the_run(self):
         status, output = self.run_suite(SERVICE)
         self.assertEqual(status, 1, output)
-        self.assertRegex(output, r"edgenode \S+ crashed: SIGABRT in thread .*\n +\S+ \(edgenode\+0x")
+        self.assertRegex(output, r"edgenode \S+ crashed: SIGABRT in thread .*\n +\S+ \(libc.so.6")
