@@ -83,11 +83,14 @@ class Internet(Registry):
         self.files |= {f"/{module}/@{part}": body for part, body in {**parts, f"v/{version}.zip": output.getvalue()}.items()}
         return output.getvalue()
 
-    def add_image(self, reference):
-        """Publishes an official image with two platforms, such as nginx:1.27."""
+    def add_image(self, reference, base=None, layer_count=2):
+        """Publishes an official image with two platforms, such as nginx:1.27. Its own layers follow those of the image `base`."""
         name, tag = reference.split(":")
-        layers = [layer_of(random.Random(f"{reference} {number}").randbytes(FILE_SIZE)) for number in range(2)]
-        image = AttestedImage({"config": {}, "rootfs": {"type": "layers", "diff_ids": [digest_of(gzip.decompress(one)) for one in layers]}}, layers)
+        layers = [layer_of(random.Random(f"{reference} {number}").randbytes(FILE_SIZE)) for number in range(layer_count)]
+        layers = [*(base.layers if base else ()), *layers]
+        diff_ids = [digest_of(gzip.decompress(layer)) for layer in layers]
+        image = AttestedImage({"config": {}, "rootfs": {"type": "layers", "diff_ids": diff_ids}}, layers)
+        image.layers, image.diff_ids = layers, diff_ids
         for part in image.parts:
             self.add(f"library/{name}", part.digest, part)
         self.add(f"library/{name}", tag, image)

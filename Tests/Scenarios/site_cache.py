@@ -79,12 +79,15 @@ class SiteCache(SiteTutorial):
     def setUp(self):
         self.package, self.wan = build_package(self), Network(self, "198.51.100")
         self.internet = Internet(self, self.wan, MODULES | dict(self.more_modules))
-        self.images = {name: self.internet.add_image(name) for name in (DOCKER_IMAGE, CONTAINERD_IMAGE)}
+        self.images = self.add_images()
         self.site = ShopNetwork(self, self.wan)
         self.client = self.boot("till", self.site)
         # The Go runtime compiles while the nodes are set up.
         self.client.run(f"ln -s {GO}/bin/go /usr/bin/go; systemd-run -E HOME=/root go build runtime; systemctl start docker")
         self.nodes = [self.boot(f"edge{number}", self.site) for number in (1, 2, 3)]
+
+    def add_images(self):
+        return {name: self.internet.add_image(name) for name in (DOCKER_IMAGE, CONTAINERD_IMAGE)}
 
     def boot(self, name, network):
         machine = Machine(self, name, shared=[GO])

@@ -6,9 +6,10 @@ from pathlib import Path
 from harness import wait_until
 from machines import recipe
 from requirements import LATEST, needs_latest
-from site_cache import SiteCache, module, set_firewall
+from site_cache import DOCKER_IMAGE, SiteCache, module, set_firewall
 from site_tutorial import PIN, in_parallel
 from tutorials import Tutorial
+from used_site import Docker, UsedSite
 
 
 class Cluster(SiteCache):
@@ -24,10 +25,10 @@ class Cluster(SiteCache):
         self.client.run(f"curl -fsS 'http://{self.nodes[0].address}:4890/client-config/containerd?{urls}' | sh")
 
 
-class ThreeMachines(Cluster):
-    """Follows docs/tutorials/three-machines.md."""
+class ThreeMachines(Cluster, UsedSite):
+    """Follows docs/tutorials/three-machines.md on machines that have been in use."""
 
-    more_modules = (("github.com/google/uuid@v1.6.0", module("github.com/google/uuid", {"uuid.go": "package uuid\n"})),)
+    more_modules = (*UsedSite.more_modules, ("github.com/google/uuid@v1.6.0", module("github.com/google/uuid", {"uuid.go": "package uuid\n"})))
 
     def in_project(self, commands):
         return self.client.run(f"cd hello\n{commands}")
@@ -40,11 +41,13 @@ class ThreeMachines(Cluster):
             node.put("join.token", first.get("join.token"))
         in_parallel(lambda node: self.tutorial.run(node.run, "Start the nodes with a seed list", 0), self.nodes)
         self.configure_client()
+        self.configure_builder()
         self.tutorial.run(first.run, "Start the nodes with a seed list", 1)
         self.use_only(first)
-        self.tutorial.run(self.client.run, "Pull an image and a module", 0)
-        self.fill_through_first_node()
+        self.assertIn("Already exists", self.tutorial.run(self.client.run, "Pull an image and a module", 0))
+        self.wait_until_safe(images=1, modules=1)
         self.tutorial.run(first.run, "Pull an image and a module", 1)
+        self.fill_through_first_node()
 
         self.site.cut_link()
         set_firewall(self.client)
@@ -60,6 +63,7 @@ class ThreeMachines(Cluster):
 
         self.site.restore_link()
         self.assert_serves(second)
+        self.assert_fetches(Docker(), DOCKER_IMAGE)
         for node in self.nodes:
             self.tutorial.run(node.run, "Pull the cable", 0)
         self.tutorial.run(self.in_project, "Pull the cable", 1)
