@@ -1,7 +1,6 @@
 """Runs the examples of docs/monitoring.md."""
 
 import json
-import re
 from functools import partial
 
 from chapters import ChapterScenario

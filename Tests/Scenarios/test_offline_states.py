@@ -7,10 +7,12 @@ import os
 import random
 import re
 import signal
+import sqlite3
 import time
 import urllib.request
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 from attested_images import ARCHITECTURE, AttestedImage
 from checksum_database import ChecksumDatabase, proof_paths
@@ -21,7 +23,16 @@ from test_client_nodes import Tills
 from test_zone_eviction import MIB, ZoneScenario
 from test_zone_private import GRANT, PRIVATE
 from test_zone_private import ZoneScenario as PrivateZoneScenario
-from upstreams import INDEX, MANIFEST, Image, ModuleProxy, Registry, Server, digest_of, module_zip
+from upstreams import (
+    INDEX,
+    MANIFEST,
+    Image,
+    ModuleProxy,
+    Registry,
+    Server,
+    digest_of,
+    module_zip,
+)
 
 BASE = random.Random("base").randbytes(300_000)
 PULLABLE = {"safe", "available"}
@@ -260,6 +271,28 @@ class Prefetched(SiteScenario):
         self.assertRegex(node.command("status").stdout, r"offline +No image or module was used in the last 7 days.\n")
         self.assertTrue(pull_image(node, "r.test/app:1"))
         self.assertRegex(node.command("status").stdout, r"offline +Of the 1 image used in the last 7 days, 1 can be pulled offline.\n")
+
+
+class LargeStore(SiteScenario):
+    def test_a_neighbor_lists_100000_names(self):
+        """The versions are copies of one version's rows in the index, because pulling them would take minutes."""
+        full, empty = self.site(64, 64, copies=1)
+        self.publish_module(module := "m.test/lib@v1.0.0")
+        self.assertTrue(pull_module(full, module))
+        full.process.terminate()
+        full.process.wait()
+        with closing(sqlite3.connect(next(full.folder.rglob("index.sqlite")))) as index, index:
+            index.execute(
+                """WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 24999)
+                INSERT INTO refs SELECT replace(name, '/lib@', '/lib' || n || '@'), blob, learned, checked, origin, validator, type, verified, access, h1, used
+                FROM numbers, (SELECT * FROM refs WHERE name LIKE '%/lib@v1.0.0%')"""
+            )
+        full.start()
+        start = time.monotonic()
+        wait_until(lambda: status(empty)["offline"].get("modules", {}).get("available") == 25_000, "the neighbor counts all modules", 240)
+        counted = time.monotonic()
+        self.assertEqual(len(states(empty)), 25_000)
+        print(f"counted in {counted - start:.1f} s, listed in {time.monotonic() - counted:.1f} s, peak {empty.peak_memory} and {full.peak_memory} MiB", flush=True)
 
 
 class RandomHistory(SiteScenario):
