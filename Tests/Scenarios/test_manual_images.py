@@ -49,9 +49,9 @@ class Images(ChapterScenario):
         self.assertEqual(edge.run(pull.format("10.1.0.5")), "200")
         self.assertNotEqual(edge.run(pull.format("127.0.0.1")), "200")
 
-        # Last, because the outage does not end. The setting spares the test five minutes of waiting.
-        self.configure(edge, "fresh", page.file("Tags and outages"))
-        edge.run("edgenode reload")
+        # Last, because the outage does not end.
         self.internet.down = True
         page.eventually(edge.run, "Tags and outages")
         page.eventually(edge.run, "Tags and outages", 1)
+        self.configure(edge, "fresh", page.file("Tags and outages"))
+        self.assertIn("applied: registry", edge.run("edgenode reload"))

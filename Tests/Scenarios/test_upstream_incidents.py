@@ -13,7 +13,16 @@ from harness import ROOT, Node, basic, token, token_table, wait_until
 from requirements import LATEST, needs_latest
 from test_mutable_names import NameScenario
 from test_zone_copies import at_risk
-from upstreams import INDEX, Image, ModuleProxy, Registry, descriptor, digest_of, error, module_zip
+from upstreams import (
+    INDEX,
+    Image,
+    ModuleProxy,
+    Registry,
+    descriptor,
+    digest_of,
+    error,
+    module_zip,
+)
 
 HOST, PROBLEM = "registry.test", "registry_refuses_anonymous"
 LOGIN = basic("ann", "secret")
