@@ -248,7 +248,8 @@ public final class GoModuleResponder: Responder {
     func answer(_ target: GoTarget, _ request: Request, _ admission: Admission) -> Answer {
         let resource = target.resource
         guard let (reference, object) = coordinator.hotReference(resource.name, for: request), let object,
-            !resource.namesVersions, sources.isFresh(resource, reference),
+            !resource.namesVersions || sources.dependableLists.contains(reference),
+            sources.isFresh(resource, reference),
             resource.isImmutable || !request.wantsRenewal,
             admission.includes(reference.access) || !review.isSuspect(reference),
             resource.kind != .zip || BodyPrefix(of: request) == nil

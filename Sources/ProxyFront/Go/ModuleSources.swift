@@ -24,6 +24,7 @@ package struct ModuleSources: Sendable {
     package let responseTimeout: Duration?
     package let logger: Logger
     let readAheadLimit = ReadAheadLimit()
+    let dependableLists = DependableLists()
 
     /// Returns what a failure implies about the file. A rate limit response implies nothing.
     package static func verdict(of failure: FetchFailure) -> NamePlan.Verdict {

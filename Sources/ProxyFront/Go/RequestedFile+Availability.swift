@@ -15,9 +15,11 @@ extension RequestedFile {
     /// would fail although the zone has a version that works.
     func mayOfferUnavailableVersion(_ cached: NamedContent, within limit: Duration) async -> Bool {
         let coordinator = sources.coordinator
-        guard resource.namesVersions, sources.isFresh(resource, cached.reference),
-            !sources.upstreams.isFromGit(resource.module), await dependsOnUpstream(cached)
-        else { return false }
+        guard resource.namesVersions, sources.isFresh(resource, cached.reference) else { return false }
+        guard !sources.upstreams.isFromGit(resource.module), await dependsOnUpstream(cached) else {
+            sources.dependableLists.insert(cached.reference)
+            return false
+        }
         // A parent responds even if its own upstream is down.
         if sources.authoritativeUpstreams(about: resource.module).contains(where: \.isParent) { return true }
         if await sources.responds(about: resource.module, within: limit) { return false }

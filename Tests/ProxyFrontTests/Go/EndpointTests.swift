@@ -70,6 +70,8 @@ import Testing
             #expect(wire.suffix(cold.body.count).elementsEqual(cold.body))
             #expect(!cold.body.isEmpty)
             try await node.waitUntilQuiet()
+            // The first hit of a list checks whether its newest version depends on the upstream.
+            if ["@v/list", "@latest"].contains(file) { #expect(await node.get(path).body == cold.body) }
             let (hot, isNow) = await node.response(path)
             let got = await Got.reading(hot)
             #expect(isNow, "a hit is answered on the event loop")
