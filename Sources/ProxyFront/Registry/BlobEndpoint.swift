@@ -119,7 +119,7 @@ final class BlobEndpoint: Sendable {
         _ digest: Digest, _ repository: Repository, size: Int64?
     ) -> RepositoryAccess.Probe {
         { [source] requester async throws(UpstreamFailure) in
-            if requester == .anonymous { try source.failIfSilent(repository.registry) }
+            try source.failIfSilent(repository.registry)
             let metadata = try await source.headBlob(digest, of: repository, as: requester)
             guard size.map({ metadata.isOf(digest, size: $0) }) ?? true else {
                 throw .unusable(

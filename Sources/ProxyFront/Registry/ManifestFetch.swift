@@ -20,7 +20,7 @@ struct ManifestFetch: Sendable {
     /// a manifest is a failure.
     func probe(_ reference: ManifestReference, of repository: Repository) -> RepositoryAccess.Probe {
         { requester async throws(UpstreamFailure) in
-            if requester == .anonymous { try source.failIfSilent(repository.registry) }
+            try source.failIfSilent(repository.registry)
             let metadata = try await source.head(reference, of: repository, accept: [], as: requester)
             guard metadata.isOfManifest else {
                 throw .unusable(
@@ -132,7 +132,7 @@ struct ManifestFetch: Sendable {
 }
 
 extension RegistrySource {
-    /// Keeps a client with credentials from waiting for a silent registry just to learn whether it needs them.
+    /// Keeps a client from waiting for a silent registry to say whether its credentials are needed or valid.
     func failIfSilent(_ registry: RegistryHost) throws(UpstreamFailure) {
         guard (self as? any RegistryConnections)?.connection(to: registry)?.isPresumedSilent == true else {
             return
