@@ -166,6 +166,8 @@ class Modules(NameScenario):
         head = self.expect(two.ask("GET", f"/sumdb/{NAME}/latest"), 200).body
         self.cut()
         database.down = True
+        # The second node has not rebooted, so its first responses stay fresh for this long.
+        time.sleep(1)
         self.reboot(one, clock=YEAR)
         self.wait_for_peers([one, two])
         for node in one, two:

@@ -126,6 +126,9 @@ final class ManifestEndpoint: Sendable {
         switch await names.answer(requested, cached: open, isRefresh: admitted.request.wantsRenewal) {
         case .found(var content, let stale):
             if stale == nil { content = await negotiate(content, tag, admitted) }
+            if content.source == .peer, content.reference.isImported {
+                await requested.waitForParts(of: content)
+            }
             // Do not substitute if the upstream is only slow: the new image's download may be saturating the
             // WAN link.
             if let stale, stale.isNobodyThere || requested.isUnreachable || requested.isSilent {

@@ -272,6 +272,15 @@ struct RequestedManifest: RegistryResource {
         return await coordinator.usableContent(of: self, otherThan: cached.digest)
     }
 
+    /// Waits briefly until gossip has announced the parts of a peer's import. Otherwise a pull right after the import
+    /// would request them from the upstream, which does not have them.
+    func waitForParts(of imported: NamedContent) async {
+        let deadline = ContinuousClock.now + .seconds(3)
+        while await !availability.isPullable(imported.reference.digest), .now < deadline, !Task.isCancelled {
+            try? await Task.sleep(for: .milliseconds(100))
+        }
+    }
+
     // MARK: statements of peers
 
     var isMutable: Bool { if case .tag = reference { true } else { false } }

@@ -19,6 +19,8 @@ import Testing
             try await TestNode.running(TestNode.Settings(upstream.url)) { node in
                 _ = await node.get(path)
                 try await node.waitUntilQuiet()
+                // The first hit of a list checks whether its newest version depends on the upstream.
+                if path.hasSuffix("/list") { _ = await node.get(path) }
                 var request = Request(target: path)
                 guard case .now(let once) = node.responder.respond(to: request) else {
                     throw NeverHappened()
