@@ -11,7 +11,7 @@ supports_demo() { [[ $("$1" help ls 2>/dev/null) == *--site* ]]; }
 find_program() {
     local program version release=$root/.build/release/edgenode
     if [ -n "${EDGENODE:-}" ]; then
-        local remedy="Set it to the path of edgenode 0.7.0 or newer, or unset it to build from source."
+        local remedy="Set it to the path of an edgenode that is newer than 0.6.0, or unset it to build from source."
         program=$(type -P "$EDGENODE") || fail "EDGENODE is not an executable file: $EDGENODE" "$remedy"
         version=$("$program" --version 2>&1) || fail "$program does not run: $version" "$remedy"
         supports_demo "$program" || fail "EDGENODE names a program that is too old for the demo (${version%%$'\n'*})." "$remedy"
@@ -23,7 +23,7 @@ find_program() {
         if supports_demo "$program"; then
             realpath --no-symlinks "$program"
         else
-            say "note: $program is too old for the demo, which needs 0.7.0 or newer. Building from source instead."
+            say "note: $program is too old for the demo, which needs one newer than release 0.6.0. Building from source instead."
         fi
     fi
 }
