@@ -200,6 +200,34 @@ class States(SiteScenario):
         self.assertEqual([item["name"] for item in listing(node)["contents"] if item["in_use"]], ["r.test/app:latest", module])
         self.assertEqual(states(node)[module], "unavailable")
 
+    def test_a_deleted_tag_and_a_new_build_without_its_attestation_are_not_pullable(self):
+        nodes = self.site(64, 64)
+        deleted, moved = "r.test/old:1", "r.test/app:1"
+        for name in deleted, moved:
+            self.publish_image(name, name)
+            self.assertTrue(pull_image(nodes[0], name))
+        wait_for_listing(nodes, {deleted: "safe", moved: "safe"})
+        del self.registry.manifests["old", "1"]
+        self.assertFalse(pull_image(nodes[0], deleted))
+        build = self.publish_image(moved, "next").images[ARCHITECTURE]
+        for path in "manifests/1", f"manifests/{build.digest}", *(f"blobs/{digest}" for digest in build.blobs):
+            self.assertTrue(get(nodes[0], f"/v2/r.test/app/{path}"))
+        for node in nodes:
+            wait_until(lambda node=node: (states(node).get(deleted), states(node)[moved]) == (None, "incomplete"), "neither tag is listed as pullable", 60)
+        self.set_link(False)
+        for name in deleted, moved:
+            self.assertFalse(pull_image(nodes[0], name))
+
+    def test_an_index_that_repeats_its_entries_does_not_stall_the_survey(self):
+        [node] = self.site(64)
+        image = self.publish_image("r.test/app:1", "app")
+        index = json.loads(image.manifest)
+        index["manifests"] *= 5000
+        self.registry.manifests["app", "huge"] = INDEX, json.dumps(index).encode()
+        self.assertTrue(get(node, "/v2/r.test/app/manifests/huge"))
+        wait_for_listing([node], {"r.test/app:huge": "unavailable"})
+        self.assertLess(node.peak_memory, 400)
+
     @needs_latest
     def test_an_older_neighbor_makes_unknown_what_the_others_lack(self):
         first, second, older = self.site(64, 64, 64, tables="")

@@ -115,6 +115,14 @@ class Refusals(IncidentScenario):
             self.expect(node.ask("GET", f"/v2/{HOST}/a/tags/list"), 401)
             self.assertNotIn(PROBLEM, problems(node))
 
+    def test_the_previous_build_is_served_if_the_tag_has_moved_without_its_layers(self):
+        [node] = self.hub_nodes()
+        self.assert_pulls(node, "a")
+        self.registry.add("a", "1", IMAGES["next"])
+        self.assertEqual(self.ask_tag(node, "a").body, IMAGES["next"].manifest)
+        self.registry.incident = "registry", 401
+        self.assert_pulls(node, "a")
+
     def test_private_content_is_refused_with_its_login(self):
         [node] = self.hub_nodes()
         self.registry.closed = {"b"}
@@ -173,6 +181,17 @@ class ClientNodes(IncidentScenario, ClientNodeScenario):
         self.assert_pulls(till, "a", IMAGES["next"])
         self.assert_pulls(till, "b")
 
+    def test_an_enrolled_site_serves_its_import_if_the_head_office_passes_a_refusal_on(self):
+        self.registry = self.serve(Hub())
+        self.registry.closed = {"meter"}
+        self.head_office(self.registry.table(HOST))
+        self.enrolled_site(count=2)
+        one, two = self.members
+        self.expect(self.ask_tag(two, "meter"), 401, 403)
+        import_image(one, "meter", IMAGES["meter"], "--public")
+        for node in two, one:
+            self.assert_pulls(node, "meter")
+
 
 def import_image(node, name, image, *options):
     """Imports an OCI layout with the tag 1."""
@@ -225,6 +244,17 @@ class Imports(IncidentScenario):
         for self.registry.down in False, True:
             for node in two, three:
                 self.assert_pulls(node, "meter")
+
+    def test_a_refused_client_does_not_bring_back_an_import_that_a_private_image_has_replaced(self):
+        one, two = self.hub_nodes(2)
+        self.registry.closed = {"meter"}
+        import_image(one, "meter", IMAGES["meter"], "--public")
+        self.assert_pulls(two, "meter")
+        self.registry.add("meter", "1", IMAGES["next"])
+        self.assert_pulls(two, "meter", IMAGES["next"], LOGIN)
+        self.expect(self.ask_tag(two, "meter"), 401)
+        self.registry.down = True
+        self.assert_pulls(two, "meter", IMAGES["next"], LOGIN)
 
     def test_a_private_import_stays_private(self):
         nodes = self.hub_nodes(2, STAFF)

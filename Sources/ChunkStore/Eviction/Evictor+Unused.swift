@@ -8,10 +8,13 @@ extension Evictor {
     private static let repeatedHits: Int64 = 2
     /// A pull usually requests its manifest twice, by tag and by digest.
     private static let repeatedManifestHits: Int64 = 3
+    /// The space for manifests and names, whose sizes are not known in advance.
+    private static let margin: Int64 = 256 << 10
     /// A search that has found too little is repeated only after this many times its duration.
     private static let searchRest = 100
 
-    /// Evicts unused content until usage is at most `needed`, and then toward `target`.
+    /// Evicts unused content until usage is at most `needed`. It continues toward `target` only with content that has
+    /// not been requested within `usePeriod`, which spares the next call a search.
     /// - Returns: false if there is too little such content. Nothing is then evicted.
     func evictUnused(needing needed: Int64, toward target: Int64) async throws -> Bool {
         let space = blobWriter.space
@@ -28,8 +31,10 @@ extension Evictor {
             guard try await canDelete() else { return false }
             try await learn()
             let pins = try await pins()
+            let periodStart = environment.clock.milliseconds() - Self.usePeriod
             for victim in victims {
-                if try await usedAfterCompaction() <= target { break }
+                let goal = victim.used < periodStart ? target : max(target, needed - Self.margin)
+                if try await usedAfterCompaction() <= goal { break }
                 guard !isBusy(victim.digest), try await drop(victim, pins: pins) else { continue }
                 state.withLock { $0.policy.evict(key: victim.id) }
             }

@@ -131,7 +131,7 @@ final class ManifestEndpoint: Sendable {
             }
             // Do not substitute if the upstream is only slow: the new image's download may be saturating the
             // WAN link.
-            if let stale, stale.isNobodyThere || requested.isUnreachable || requested.isSilent {
+            if let stale, stale.isUpstreamUnusable || requested.isUnreachable || requested.isSilent {
                 content = await requested.substitute(for: content, of: tag) ?? content
             }
             if content.reference.digest != known {

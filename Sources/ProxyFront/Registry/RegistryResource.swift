@@ -35,8 +35,7 @@ extension RegistryResource {
 
     func verdict(of failure: FetchFailure) -> NamePlan.Verdict {
         guard failure.needsAuthentication else { return failure.isNotFound ? .missing : .none }
-        if case .upstream(.refused(let refusal)) = failure, refusal.isOfParent { return .denied }
-        return .refused
+        return failure.isDenialOfParent ? .denied : .refused
     }
 
     /// A parent decides for its children whether a refusal stands.

@@ -17,7 +17,8 @@ extension NamePuller {
             switch source {
             case .imported:
                 guard resource.isImportable else { continue }
-                let resolution = await NameResolver(resource, in: coordinator)?.resolveImport()
+                let resolution = await NameResolver(resource, in: coordinator)?.resolveImport(
+                    keepsPrivate: cached == nil || sources.contains(.cached))
                 if case .found(let content, let isStored) = resolution {
                     if isStored { resource.stored(content, as: nil) }
                     return stale(content, outage: outage)

@@ -139,6 +139,7 @@ package final class NamePuller: Sendable {
         // The site's nodes decide what a client node may serve.
         if case .upstream(.refused(let refusal)) = failure, refusal.isDenialBySite { return .failed(failure) }
         var sources = plan.fallbackSources(after: verdict, asNode: reply.requester == .node)
+        var isRefusedToEverybody = false
         if verdict == .refused {
             // Some registries refuse the names that they do not know, which is no sign of an incident.
             if cached == nil {
@@ -148,7 +149,8 @@ package final class NamePuller: Sendable {
                 }
                 sources = []
             }
-            if await resource.refusesEverybody(whileCached: cached?.reference) {
+            isRefusedToEverybody = await resource.refusesEverybody(whileCached: cached?.reference)
+            if isRefusedToEverybody {
                 sources = plan.fallbackSources(after: .refusedToEverybody, asNode: reply.requester == .node)
             }
         }
@@ -156,7 +158,7 @@ package final class NamePuller: Sendable {
             guard case .found(let content, var stale) = answer, case .upstream(let reason) = failure else {
                 return answer
             }
-            stale?.isNobodyThere = reason.isNobodyThere
+            stale?.isUpstreamUnusable = reason.isNobodyThere || isRefusedToEverybody
             return .found(content, stale: stale)
         }
         if let cached, verdict == .missing {

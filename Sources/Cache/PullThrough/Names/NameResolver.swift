@@ -89,13 +89,20 @@ struct NameResolver: Sendable {
 
     /// Replaces the node's answer by a trusted peer's import, for a name that the upstream lacks or withholds.
     /// Returns nil if there is no such import.
-    func resolveImport() async -> Resolution? {
+    /// - Parameter keepsPrivate: whether a private answer of the upstream stays, because a request without access says
+    ///   nothing about it.
+    func resolveImport(keepsPrivate: Bool) async -> Resolution? {
         let stored: OwnAnswer?
         do {
             stored = try await coordinator.ownAnswer(for: name)
             if try await isFixed(stored) { return nil }
         } catch {
             coordinator.logCacheFailure(name, because: error)
+            return nil
+        }
+        if keepsPrivate, let stored, !stored.isNotFound, stored.reference.access == .private,
+            !stored.reference.isImported
+        {
             return nil
         }
         // What the upstream answered earlier no longer counts.

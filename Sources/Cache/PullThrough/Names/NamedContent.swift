@@ -40,8 +40,8 @@ package struct Staleness: Sendable {
     package let age: Duration
     /// Why upstream cannot confirm the content now; nil while it is being revalidated in the background.
     package let outage: String?
-    /// Whether the connection to upstream just failed, as opposed to a slow or an error response.
-    package var isNobodyThere = false
+    /// Whether the connection to upstream just failed or upstream refuses everybody, so that nothing can be fetched.
+    package var isUpstreamUnusable = false
 
     package init(age: Duration, outage: String?) { (self.age, self.outage) = (age, outage) }
 

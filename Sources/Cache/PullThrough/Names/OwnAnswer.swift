@@ -43,6 +43,19 @@ extension FetchCoordinator {
         return missing
     }
 
+    /// Returns whether this node or a neighbor has seen the upstream delete a name, which is then not served during
+    /// an outage either.
+    package func isWithdrawn(_ reference: Reference) async throws -> Bool {
+        guard let own = try await ownAnswer(for: reference.name) else { return true }
+        let isExempt =
+            isAuthoritative(reference) || reference.isImported
+            || store.tagsInUse.contains(reference.name.text)
+        // An upstream may hide private content from an anonymous request.
+        let isReported = own.record.observation.successor == .notFound && reference.access == .public
+        guard own.isNotFound || isReported && !isExempt else { return false }
+        return try await !store.isPinned(reference.name)
+    }
+
     /// Returns whether a reference outranks all statements, because it was imported, rolled out or pushed.
     func isAuthoritative(_ reference: Reference) -> Bool {
         reference.origin == .imported || reference.verified == .verified || store.isHosted(reference.digest)

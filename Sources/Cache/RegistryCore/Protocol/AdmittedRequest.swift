@@ -57,6 +57,11 @@ package struct AdmittedRequest: Sendable {
             .init(kind: kind, name: target.subject, isMirrored: asked.namespace != nil || isBeforePush),
             refusal: loginError)
         if failure.isOutsideScope { error.detail[ScopeRefusal.detailKey] = "\(repository)" }
+        if failure.needsAuthentication, !failure.isDenialOfParent,
+            case .upstream(.refused(let response)) = failure
+        {
+            error.detail[ForwardedRefusal.detailKey] = "\(response.status)"
+        }
         return error
     }
 

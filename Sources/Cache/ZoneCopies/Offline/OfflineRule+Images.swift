@@ -10,19 +10,28 @@ extension OfflineRule {
         var finding: Finding
     }
 
-    /// A node serves its own answer if that can be pulled, and otherwise the tag's previous image. The nodes with an
+    /// BuildKit makes one attestation for each platform.
+    private static let attestationLimit = 4
+    /// Bounds the missing parts that a platform inherits from its index and its attestation.
+    private static let missingLimit = 16
+
+    /// A node serves its own answer if that can be pulled for any platform, and otherwise the tag's previous image. The nodes with an
     /// older answer or none take any that they trust and can pull.
     func finding(ofTag unit: ContentUnit, for platforms: [Platform]) -> Finding {
-        guard let held = contents.tags[unit],
+        guard var held = contents.tags[unit],
             let newest = held.max(by: { $0.value.checked < $1.value.checked })?.value
         else { return absence(for: platforms) }
         var images: [Digest: Finding] = [:]
         var holders: [Digest: [(node: Int, authority: Holding.Authority)]] = [:]
-        for tag in held {
+        for (index, tag) in held.enumerated() {
             for case let digest? in [tag.value.target, tag.value.previous] {
                 holders[digest, default: []].append((tag.node, tag.value.authority))
                 if images[digest] == nil {
                     images[digest] = finding(ofImage: digest, in: newest.repository, for: platforms)
+                }
+                if digest == tag.value.target, images[digest]?.hasRunnablePlatform == true {
+                    held[index].value.previous = nil
+                    break
                 }
             }
         }
@@ -54,6 +63,12 @@ extension OfflineRule {
     func finding(ofImage digest: Digest, in repository: String, for platforms: [Platform]) -> Finding {
         var budget = ImageGraph.Limits.manifests
         let all = variants(of: .init(digest), in: repository, depth: 0, budget: &budget)
+        var result = finding(among: all, of: digest, for: platforms)
+        result.hasRunnablePlatform = all.contains(where: \.finding.hasRunnablePlatform)
+        return result
+    }
+
+    private func finding(among all: [Variant], of digest: Digest, for platforms: [Platform]) -> Finding {
         let isIndex = all.contains { $0.digest != digest }
         var needed = all.filter { $0.platform == nil || !isIndex }
         let choices = all.filter { $0.platform != nil && isIndex }
@@ -106,6 +121,8 @@ extension OfflineRule {
                 Variant(platform: entry.platform, digest: entry.digest, hasManifest: false, finding: finding)
             ]
         }
+        // An index may list the same large manifest many times.
+        budget -= (manifest.layers.count + manifest.entries.count) / 128
         let own = finding(of: manifest, key: key)
         let images = manifest.entries.filter { $0.attested == nil }
         guard !images.isEmpty else {
@@ -114,26 +131,28 @@ extension OfflineRule {
         }
         let attestations = Dictionary(grouping: manifest.entries, by: \.attested)
         var found: [Variant] = []
-        for image in images {
-            var needs = [own]
-            for attestation in attestations[image.digest] ?? [] {
+        for image in images where budget >= 0 {
+            var attested = Finding(redundancy: .safe)
+            for attestation in attestations[image.digest, default: []].prefix(Self.attestationLimit) {
                 for part in variants(of: attestation, in: repository, depth: depth + 1, budget: &budget) {
                     let isWhole = part.finding.redundancy.isPresent
-                    needs.append(
-                        isWhole
-                            ? part.finding : .lacking("lacks its attestation", missing: part.finding.missing))
+                    attested.redundancy = attested.redundancy.and(part.finding.redundancy)
+                    if !isWhole { attested.reason = "lacks its attestation" }
+                    if attested.missing.count < Self.missingLimit { attested.missing += part.finding.missing }
                 }
             }
             for var variant in variants(of: image, in: repository, depth: depth + 1, budget: &budget) {
-                for need in needs {
+                for need in [own, attested] {
                     variant.finding.redundancy = variant.finding.redundancy.and(need.redundancy)
                     variant.finding.reason = variant.finding.reason ?? need.reason
-                    variant.finding.missing += need.missing
+                    variant.finding.missing += need.missing.prefix(Self.missingLimit)
                 }
                 found.append(variant)
             }
         }
-        return found
+        guard found.isEmpty else { return found }
+        let finding = Finding.lacking("has too many manifests")
+        return [Variant(platform: entry.platform, digest: entry.digest, hasManifest: true, finding: finding)]
     }
 
     /// Returns what the site has of a manifest and its own blobs.
@@ -155,6 +174,7 @@ extension OfflineRule {
             || layers.contains {
                 $0 == manifest.layers.last || contents.layerUsers[PartKey(publicBlob: $0)] == 1
             }
+        finding.hasRunnablePlatform = finding.redundancy.isPresent
         let count = manifest.layers.count
         if layers.count < count {
             finding.reason = "lacks \(count - layers.count) of \(pluralize(count, "layer"))"

@@ -33,6 +33,8 @@ package struct OfflineRule: Sendable {
         var reason: String?
         /// Whether the site has some of the content itself, and not only its description.
         var isBegun = false
+        /// Whether some platform has all of its parts, apart from its attestation.
+        var hasRunnablePlatform = false
         var missing: [PartKey] = []
         var platforms: [String] = []
         /// The platforms that `warm` must fetch.
@@ -76,6 +78,9 @@ package struct OfflineRule: Sendable {
         let finding =
             switch unit {
             case .tag: finding(ofTag: unit, for: platforms)
+            case .digest(let repository, let digest)
+            where contents.manifests[PartKey(digest, in: repository)] == nil:
+                absence(for: platforms)
             case .digest(let repository, let digest): finding(ofImage: digest, in: repository, for: platforms)
             case .module(let name): finding(ofModule: name, needsZip: true)
             case .goMod(let name): finding(ofModule: name, needsZip: false)

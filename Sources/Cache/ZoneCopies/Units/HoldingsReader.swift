@@ -84,8 +84,13 @@ struct HoldingsReader {
     private func images(_ page: [Reference]) async throws -> [(Holding, Visibility)] {
         var found: [(Holding, Visibility)] = []
         var named: [Reference] = []
+        var pinned: Set<ReferenceName> = []
         for reference in page where reference.verified != .unverified && !store.isUnusedLink(reference) {
             guard reference.contentType == MediaType.octets else {
+                if ImageName(reference.name.text)?.tag != nil {
+                    if try await coordinator.isWithdrawn(reference) { continue }
+                    if try await store.isPinned(reference.name) { pinned.insert(reference.name) }
+                }
                 named.append(reference)
                 continue
             }
@@ -96,14 +101,18 @@ struct HoldingsReader {
         }
         let rows = Array(zip(named, try await uses(of: named)))
         return try await found
-            + store.look { view in
+            + store.look { [pinned] view in
                 try rows.compactMap { reference, use in
-                    try holding(of: reference, use, view).map { ($0, reference.access) }
+                    try holding(of: reference, use, isPinned: pinned.contains(reference.name), view).map {
+                        ($0, reference.access)
+                    }
                 }
             }
     }
 
-    private func holding(of reference: Reference, _ use: Holding.Use, _ view: StoreView) throws -> Holding? {
+    private func holding(of reference: Reference, _ use: Holding.Use, isPinned: Bool, _ view: StoreView)
+        throws -> Holding?
+    {
         guard let name = ImageName(reference.name.text) else { return nil }
         guard let text = name.tag else {
             return try manifest(of: reference, in: name.repository, use, view).map(Holding.manifest)
@@ -112,7 +121,7 @@ struct HoldingsReader {
         tag.authority = authority(of: reference)
         tag.learned = Int64(reference.learned.timeIntervalSince1970 * 1000)
         tag.checked = Int64(reference.checked.timeIntervalSince1970 * 1000)
-        if tag.authority == .firstHand {
+        if tag.authority == .firstHand, !isPinned {
             tag.previous = try view.digest(of: "oci-former/\(name.repository):\(text)")
         }
         return .tag(tag)

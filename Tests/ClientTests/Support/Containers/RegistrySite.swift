@@ -89,9 +89,11 @@ struct RegistrySitePlan: Sendable {
 
     fileprivate var node: Node.Plan {
         let table = ["name = \"docker.io\"", "url = [\"http://\(RegistrySite.upstreamAddress)\"]"]
+        var sections = settings.merging(timeouts) { $0 + $1 }
+        // These tests count the downloads that a client causes. `test_three_machines` covers completion.
+        sections["registry", default: []].append("complete_images = false")
         return Node.Plan(
-            upstreams: "off", databases: [],
-            settings: settings.merging(timeouts) { $0 + $1 }, registries: [table + registry])
+            upstreams: "off", databases: [], settings: sections, registries: [table + registry])
     }
 }
 
