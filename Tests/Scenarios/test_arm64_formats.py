@@ -100,7 +100,7 @@ OPENED_HERE = {*STORES, "distributed-settings", "inventory-fields", "layer-delta
 # Messages of a past conversation, which no running node accepts, and files that only shell scripts read.
 NOT_OPENED = {"delta-no-memory", "delta-status", "diagnostics", "long-poll", "module-batch", "pack", "zip-delta"}
 NOT_OPENED |= {"chunk-exchange", "client-records", "client-refresh", "copy-offers", "datagram-batch", "eviction", "package-upgrade"}
-NOT_OPENED |= {"client-refresh-offline"}
+NOT_OPENED |= {"client-refresh-offline", "holdings"}
 NOT_OPENED |= {"chunk-messages", "delay-probe", "restart-status", "sealed-request", "zone-claims"}
 
 
