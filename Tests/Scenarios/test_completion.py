@@ -165,6 +165,12 @@ class Pulls(Images, Scenario):
         self.get(node, image, "blobs", digest_of(BASE))
         self.assertEqual(self.downloads(digest_of(BASE)), 1)
 
+    def test_frequent_checks_of_a_tag_do_not_stall_completion(self):
+        node = self.node(self.start_registry())
+        image, polled = self.publish("app", layer("base", 2 << 20), layer(1)), self.publish("polled", layer(2))
+        self.pull(node, image, layer(1))
+        wait_until(lambda: self.get(node, polled, "manifests", "1") and "fetched missing parts" in node.log, "the image is completed", 40)
+
     def test_a_metered_node_fetches_no_layer_and_no_large_attestation(self):
         node = self.node(f"[bandwidth]\nmetered = true\n{self.start_registry()}")
         small, large = self.publish("small", BASE, layer(1)), self.publish("large", BASE, layer(2), padding=2 << 20)

@@ -173,7 +173,9 @@ public final class UpstreamPool: Sendable {
         if case .change(let change) = request.method {
             request.method = .change(change.throttled(by: bandwidth))
         }
-        let stream = bandwidth.stream(expecting: request.firstBytes)
+        // Every pull revalidates its tag. If that counted as a download, frequent pulls would stall all prefetches.
+        let flow = request.method == .head ? Flow(.brief) : Flow.current
+        let stream = bandwidth.stream(for: flow, expecting: request.firstBytes)
         request.bandwidth = stream
         // Downloads from cluster members are throttled part by part instead.
         if request.url.origin != .cluster { await stream.waitForBandwidth() }
