@@ -12,7 +12,8 @@ from client_nodes import ClientNodeScenario, data_directory
 from cluster import ClusterScenario
 from docker_model import Docker29
 from harness import ROOT, Scenario, basic, wait_until
-from layer_updates import below
+from layer_updates import UpdateScenario, below
+from test_layer_deltas import CLUSTER_PARENT
 from test_tunnel_fallback import NAME, RealRegistry
 from upstreams import Registry, digest_of, error
 
@@ -68,6 +69,11 @@ class Images:
         self.registry.down = True
         Docker29.direct(node.url).pull(f"registry.test/{image.name}", image.tag)
         self.registry.down = False
+
+    def check_completion_beside_checks_of_a_tag(self, node):
+        image, polled = self.publish("app", layer("base", 2 << 20), layer(1)), self.publish("polled", layer(2))
+        self.pull(node, image, layer(1))
+        wait_until(lambda: self.get(node, polled, "manifests", "1") and "fetched missing parts" in node.log, "the image is completed", 40)
 
     def assert_nothing_more_is_fetched(self):
         before = len(self.registry.requests)
@@ -166,10 +172,7 @@ class Pulls(Images, Scenario):
         self.assertEqual(self.downloads(digest_of(BASE)), 1)
 
     def test_frequent_checks_of_a_tag_do_not_stall_completion(self):
-        node = self.node(self.start_registry())
-        image, polled = self.publish("app", layer("base", 2 << 20), layer(1)), self.publish("polled", layer(2))
-        self.pull(node, image, layer(1))
-        wait_until(lambda: self.get(node, polled, "manifests", "1") and "fetched missing parts" in node.log, "the image is completed", 40)
+        self.check_completion_beside_checks_of_a_tag(self.node(self.start_registry()))
 
     def test_a_metered_node_fetches_no_layer_and_no_large_attestation(self):
         node = self.node(f"[bandwidth]\nmetered = true\n{self.start_registry()}")
@@ -339,6 +342,13 @@ class Zone(Images, ClusterScenario):
         wait_until(lambda: [item["state"] for item in json.loads(nodes[2].command("ls", "--site", "--json").stdout)["contents"]] == ["safe"], "the image is safe")
         nodes[0].stop()
         self.assert_pulls_offline(nodes[2], image)
+
+
+class ClusterParent(Images, UpdateScenario):
+    def test_frequent_checks_of_a_tag_do_not_stall_completion(self):
+        table = self.start_registry()
+        _, node = self.zones(("office", "parent = true", table), ("shop", "", CLUSTER_PARENT))
+        self.check_completion_beside_checks_of_a_tag(node)
 
 
 class ClientNodes(Images, ClientNodeScenario):

@@ -43,6 +43,17 @@ package final class TunnelTransport: UpstreamTransport {
                 throw error
             }
         }
+        guard request.method == .head else { return try await getFromMember(request) }
+        // As in `UpstreamPool`, the check of a tag must not make prefetches yield.
+        return try await Flow.$current.withValue(Flow(.brief)) {
+            () -> Result<UpstreamResponse, UpstreamFailure> in
+            do throws(UpstreamFailure) { return .success(try await getFromMember(request)) } catch {
+                return .failure(error)
+            }
+        }.get()
+    }
+
+    private func getFromMember(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
         let name = request.url.origin.authority
         var start = request.span?.start ?? 0
         let beginning = request.ifRange.flatMap { BodyPrefix(tag: $0)?.tag }
