@@ -86,7 +86,8 @@ let package = Package(
             dependencies: ["Support", .product(name: "NIOCore", package: "swift-nio")],
             sources: [
                 "BodyParser", "ByteClass", "ByteSearch", "ClientCertificate", "Conditions", "ConnectParser",
-                "ConnectionCounter", "ConnectionSlot", "Exchange", "FieldSection", "HTTPMethod",
+                "ConnectionCounter", "ConnectionSlot", "DeliveryObserver", "Exchange", "FieldSection",
+                "HTTPMethod",
                 "HTTPServerLimits", "HTTPServerMetrics", "HeadWriter", "HeaderLines", "Headers",
                 "KnownFields", "Multipart", "PreparedResponse", "RangeRequest", "Request", "RequestHead",
                 "RequestLine", "RequestParser", "RequestUpload", "Responder", "Response", "ResponseReuse",
