@@ -63,7 +63,7 @@ struct RequestReaderTests {
     @Test(arguments: [false, true])
     func pausesReadingWhileBufferIsFull(_ isAsked: Bool) throws {
         var reader = RequestReader(limits: .init())
-        let waiting = String(repeating: Self.get, count: RequestReader.pipelined / Self.get.utf8.count + 1)
+        let waiting = String(repeating: Self.get, count: RequestReader.allowance / Self.get.utf8.count + 1)
         let atFirst = (reader.mayRead(), reader.append(ByteBuffer(string: waiting)), reader.regulate())
         #expect(atFirst == (true, true, false))
         let whileFull = (isAsked && reader.mayRead(), reader.regulate())

@@ -17,6 +17,7 @@ private struct Receiver: Responder {
             return .now(.text(.forbidden, "no"))
         }
         return .later {
+            upload.admit()
             var hasher = DigestHasher(.sha256)
             var count = 0
             do throws(UploadFailure) {

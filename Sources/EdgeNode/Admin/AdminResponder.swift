@@ -57,6 +57,7 @@ package struct AdminResponder: Responder {
         }
         if let backup, let call = backup.call(at: request.target) {
             return .later {
+                request.upload?.admit()
                 do { return .file(try await backup.answer(call, request)) } catch {
                     return .adminFailure(error)
                 }

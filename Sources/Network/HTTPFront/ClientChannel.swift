@@ -5,8 +5,11 @@ import Support
 
 /// The buffer sizes for reading from clients.
 enum ReadSize {
-    static let requests = AdaptiveRecvByteBufferAllocator(minimum: 1024, initial: 2048, maximum: 64 << 10)
-    /// For streamed uploads. The maximum is the amount that may be buffered for the reader. Large reads are
+    /// A connection can exceed its claims on the `InputBudget` by one such read.
+    static let largestRequestRead = 16 << 10
+    static let requests = AdaptiveRecvByteBufferAllocator(
+        minimum: 1024, initial: 2048, maximum: largestRequestRead)
+    /// For admitted uploads. The maximum is the amount that may be buffered for the reader. Large reads are
     /// cheaper, and a piece that is read while another is still buffered has to be copied.
     static let upload = AdaptiveRecvByteBufferAllocator(
         minimum: 1024, initial: 64 << 10, maximum: RequestReader.uploaded)

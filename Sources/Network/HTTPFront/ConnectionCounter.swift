@@ -43,7 +43,7 @@ package final class ConnectionCounter: Sendable {
 
     /// An IPv4 address, or the /64 prefix of an IPv6 address, which typically belongs to one household or
     /// host.
-    struct AddressKey: Hashable {
+    package struct AddressKey: Hashable, Sendable {
         var isV6: Bool
         var bits: UInt64
     }
@@ -108,15 +108,21 @@ package final class ConnectionCounter: Sendable {
 
     private func key(_ address: SocketAddress?) -> AddressKey? {
         guard let address, limitsLoopback || !address.isLoopback else { return nil }
+        return AddressKey(address)
+    }
+}
+
+extension ConnectionCounter.AddressKey {
+    package init?(_ address: SocketAddress) {
         switch address {
-        case .v4(let v4): return AddressKey(isV6: false, bits: UInt64(v4.address.sin_addr.s_addr))
+        case .v4(let v4): self.init(isV6: false, bits: UInt64(v4.address.sin_addr.s_addr))
         case .v6(let v6):
-            return withUnsafeBytes(of: v6.address.sin6_addr) { bytes in
+            self = withUnsafeBytes(of: v6.address.sin6_addr) { bytes in
                 let isMapped = bytes[..<10].allSatisfy { $0 == 0 } && bytes[10] == 0xFF && bytes[11] == 0xFF
                 return isMapped
-                    ? AddressKey(
+                    ? Self(
                         isV6: false, bits: UInt64(bytes.loadUnaligned(fromByteOffset: 12, as: UInt32.self)))
-                    : AddressKey(isV6: true, bits: bytes.loadUnaligned(as: UInt64.self))
+                    : Self(isV6: true, bits: bytes.loadUnaligned(as: UInt64.self))
             }
         case .unixDomainSocket: return nil
         }

@@ -16,6 +16,9 @@ package struct Deadlines {
         case end
     }
 
+    /// The bytes per second at which a body keeps its deadline from coming closer.
+    package static let slowestRate = 2048
+
     package private(set) var awaited: Awaited?
     private var end = NIODeadline.distantFuture
     /// The pending and the written bytes at the last check of this body.
@@ -26,6 +29,18 @@ package struct Deadlines {
     package mutating func expect(_ awaited: Awaited, from now: NIODeadline, _ timeout: ClientTimeouts) {
         self.awaited = awaited
         end = now + timeout[awaited]
+    }
+
+    /// Postpones a body's deadline by the time that `bytes` take on the slowest link. A sender cannot save up time,
+    /// so neither a fast start nor a trickle keeps a body in memory.
+    package mutating func received(_ bytes: Int, at now: NIODeadline, _ timeout: ClientTimeouts) {
+        guard awaited == .body else { return }
+        end = min(end + .microseconds(Int64(bytes * 1_000_000 / Self.slowestRate)), now + timeout[.body])
+    }
+
+    /// Returns how much of its timeout the client has used up.
+    package func lag(at now: NIODeadline, _ timeout: ClientTimeouts) -> TimeAmount {
+        awaited.map { now + timeout[$0] - end } ?? .zero
     }
 
     /// Clears a request's deadline, because each request is timed from its own first byte.

@@ -9,6 +9,7 @@ extension HTTPConnection {
     func begin(
         _ response: Response, _ exchange: consuming Exchange, again: ResponseCache.Key? = nil
     ) {
+        reader.answered()
         let start = loop.scratch.readableBytes
         let outgoing = PreparedResponse(response, for: exchange, boundary: serverContext.boundary)
         outgoing.unneeded?.cancelled()

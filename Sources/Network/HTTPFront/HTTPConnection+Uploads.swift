@@ -18,6 +18,24 @@ extension HTTPConnection {
         regulateReading()
     }
 
+    func admit(_ admitted: RequestUpload) {
+        guard case .answering(let exchange, _) = state, exchange.request.upload === admitted,
+            upload?.failure == nil, !reader.isAdmitted
+        else { return }
+        reader.admit()
+        deadlines.disarm()
+        client.readPieces(of: ReadSize.upload)
+        deliverUpload()
+        regulateReading()
+    }
+
+    /// Fails the upload's reader. An unknown sender gets `rejection` whatever the responder makes of the failure.
+    func failUpload(_ failure: UploadFailure, _ rejection: RequestRejection) {
+        deadlines.disarm()
+        if !reader.isAdmitted { upload?.rejection = rejection }
+        upload?.give(.failure(failure))
+    }
+
     func deliverUpload() {
         guard let state = upload, state.reader != nil else { return }
         if let failure = state.failure {
@@ -31,18 +49,20 @@ extension HTTPConnection {
         do throws(RequestRejection) {
             switch try reader.nextPart() {
             case .bytes(let bytes)?:
-                deadlines.disarm()
+                if reader.isAdmitted || reader.rest != .body { deadlines.disarm() }
                 upload?.give(.success(bytes))
             case .end?:
                 deadlines.disarm()
                 upload?.hasEnded = true
                 upload?.give(.success(nil))
             case nil where reader.hasEnded: upload?.give(.failure(.cutShort))
-            // The timeout restarts at the last byte received.
-            case nil: expect(.body)
+            case nil:
+                // Only the timeout of an admitted upload restarts at the last byte received.
+                if reader.isAdmitted || deadlines.awaited != .body { expect(.body) }
+                claimRest()
             }
         } catch {
-            upload?.give(.failure(.malformed(error.explanation)))
+            failUpload(.malformed(error.explanation), error)
         }
     }
 
@@ -51,7 +71,7 @@ extension HTTPConnection {
     ///   unknown.
     func endUpload() -> Bool {
         guard var left = upload.take() else { return true }
-        client.readPieces(of: ReadSize.requests)
+        if reader.isAdmitted { client.readPieces(of: ReadSize.requests) }
         deadlines.disarm()
         left.give(.failure(.cutShort))
         while let part = try? reader.nextPart() {

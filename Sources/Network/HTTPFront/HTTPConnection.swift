@@ -9,6 +9,9 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     package typealias OutboundIn = Never
     package typealias OutboundOut = IOData
 
+    /// The bytes of responses to pipelined requests that are collected for one write.
+    private static let batchLimit = 64 << 10
+
     let serverContext: HTTPServerContext
     let loop: LoopState
     let client: ClientChannel
@@ -17,6 +20,8 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     var deadlines = Deadlines()
     /// The upload state of the current request, if its body is streamed.
     var upload: UploadState?
+    /// Nil unless the connection holds or awaits memory of the server's `InputBudget`.
+    var claims: InputClaims?
     /// The index of this connection in the event loop's list.
     var index = 0
     var isGoingOn = false
@@ -117,7 +122,11 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         case .finishing, .lingering, .closed: return
         case .reading, .answering, .sending: break
         }
-        guard reader.append(Self.unwrapInboundIn(data)) else { return client.cut() }
+        let bytes = Self.unwrapInboundIn(data)
+        deadlines.received(bytes.readableBytes, at: loop.now, serverContext.timeout)
+        guard reader.append(consume bytes), !reader.isPaused || claimUnrequestedInput() else {
+            return client.leave()
+        }
         client.renewTurn()
         if case .reading = state { return proceed() }
         if upload != nil { deliverUpload() }
@@ -171,6 +180,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         case .reading, .finishing, .lingering, .closed: break
         }
         deadlines.disarm()
+        releaseClaims()
         loop.remove(self)
         serverContext.metrics.connections.subtract()
         slot?.release()
@@ -225,7 +235,6 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
                 case .expectsContinue: loop.scratch.writeStaticString(Self.goAhead)
                 case .upload(var exchange, let expectsContinue):
                     upload = UploadState(expectsContinue: expectsContinue)
-                    client.readPieces(of: ReadSize.upload)
                     exchange.request.upload = RequestUpload(self, on: loop.eventLoop)
                     answer(exchange, again: nil)
                 }
@@ -234,20 +243,21 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
             }
         }
         client.sendAnswers()
-        regulateReading()
         if case .reading = state { awaitClient() }
+        regulateReading()
     }
 
     /// Returns whether the client can accept more responses. Batched responses are written first if the batch
     /// is large or the channel is not writable.
     private func acceptsMoreResponses() -> Bool {
-        if loop.scratch.readableBytes >= RequestReader.pipelined || !client.isWritable {
+        if loop.scratch.readableBytes >= Self.batchLimit || !client.isWritable {
             client.sendAnswers()
         }
         return client.isWritable
     }
 
     func regulateReading() {
+        if claims != nil, reader.needsNoClaim { releaseClaims() }
         if reader.regulate() { client.read() }
     }
 
@@ -304,19 +314,25 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         }
         serverContext.metrics.requestsInFlight.subtract()
         serverContext.metrics.waits.observe(Duration(.now() - exchange.started))
-        if !endUpload() { exchange.closes = true }
+        let rejection = upload?.rejection
+        if !endUpload() || rejection != nil { exchange.closes = true }
         // A reserved connection stays open for days, and thousands of them must not each keep up to a megabyte.
         if hasLargeBuffer, slot?.isReserved == true { exchange.closes = true }
-        begin(response, exchange)
+        if rejection != nil, case .stream(_, let producer) = response.body { producer.cancelled() }
+        begin(rejection.map(countedResponse) ?? response, exchange)
         proceed()
+        regulateReading()
     }
 
     /// Rejects an invalid request and closes the connection.
-    func reject(_ rejection: RequestRejection) {
+    func reject(_ rejection: RequestRejection) { refuse(countedResponse(to: rejection)) }
+
+    private func countedResponse(to rejection: RequestRejection) -> Response {
         serverContext.metrics.rejected.add(rejection.reason)
         var response = Response.text(rejection.status, rejection.explanation)
         if rejection.status.code == 405 { response.headers["Allow"] = "GET, HEAD" }
-        refuse(response)
+        if rejection.status.code == 503 { response.headers["Retry-After"] = "5" }
+        return response
     }
 
     func refuse(_ response: Response) {
@@ -388,6 +404,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         if isLast, awaited != .progress { return finish(lingers: false) }
         // Each request is timed from its own first byte.
         if awaited == .request || awaited != deadlines.awaited { expect(awaited) }
+        if awaited == .head || awaited == .body { claimRest() }
     }
 
     /// Enforces the deadlines. Called by the event loop's sweep.
@@ -400,12 +417,10 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         if deadlines.needsLook(handedOver: handedOver) {
             deadlines.look(waiting: client.waiting, handedOver: handedOver, at: now, serverContext.timeout)
         }
-        switch deadlines.missed(at: now) {
-        case .head: reject(RequestRejection(408, .timeout, "Timed out reading the request headers."))
-        case .body where upload != nil:
-            deadlines.disarm()
-            upload?.give(.failure(.stalled))
-        case .body: reject(RequestRejection(408, .timeout, "Timed out reading the request body."))
+        switch deadlines.missed(at: now) ?? partHoldingUpOthers(at: now) {
+        case .head: reject(rejection(ofOverdue: "headers"))
+        case .body where upload != nil: failUpload(.stalled, rejection(ofOverdue: "body"))
+        case .body: reject(rejection(ofOverdue: "body"))
         case .request, .progress, .end: cut()
         case nil: break
         }

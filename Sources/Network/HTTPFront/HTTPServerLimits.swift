@@ -8,6 +8,8 @@ public struct HTTPServerLimits: Sendable {
     public var headerLines = 100
     /// The maximum size of a request body in bytes. Exceeding it returns 413.
     public var requestBody: Int64 = 64 << 10
+    /// The size of the `InputBudget` in bytes.
+    public var inputBudget = 32 << 20
     /// The maximum number of open connections. Further connections get a 503 and are closed.
     public var connections = 4096
     /// The maximum number of open connections per address (per /64 in IPv6). Further connections get a 503

@@ -6,7 +6,7 @@ import Synchronization
 public struct HTTPServerTimeouts: Sendable {
     /// From a request's first byte to the end of its head.
     public var head: Duration = .seconds(20)
-    /// From the end of a request's head to the end of its body.
+    /// How far a request's body may fall behind `Deadlines.slowestRate`, and how long an admitted upload may be silent.
     public var body: Duration = .seconds(60)
     /// Between two requests, and before the first.
     public var idle: Duration = .seconds(75)
@@ -49,6 +49,7 @@ package final class HTTPServerContext: Sendable {
     let limits: HTTPServerLimits
     let metrics: HTTPServerMetrics
     let counter: ConnectionCounter
+    let budget: InputBudget
     let accessLog: (@Sendable (AccessRecord) -> Void)?
     /// The threads that read file data that is not in the page cache.
     let disk: NIOThreadPool
@@ -74,6 +75,7 @@ package final class HTTPServerContext: Sendable {
         self.limits = limits
         self.metrics = metrics
         counter = ConnectionCounter(limits: limits)
+        budget = InputBudget(total: limits.inputBudget)
         self.accessLog = accessLog
         self.disk = disk
         timeout = ClientTimeouts(timeouts)

@@ -39,7 +39,7 @@ package struct RequestParser: Sendable {
         case failed(RequestRejection)
     }
 
-    private let limits: Limits
+    let limits: Limits
     /// The port on which requests arrive. If nil, all absolute-form targets are rejected.
     package var port: Int?
     private var state = State.requestLine

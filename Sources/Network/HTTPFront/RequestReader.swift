@@ -31,9 +31,10 @@ package struct RequestReader {
         case asked
     }
 
-    /// Once this many bytes are buffered, reading stops and TCP applies backpressure.
-    package static let pipelined = 64 << 10
-    /// The same limit for a streamed body. It is higher because each part costs two thread switches.
+    /// The bytes of unanswered requests that a connection may hold without a claim on the `InputBudget`. Beyond them,
+    /// reading stops and TCP applies backpressure. The largest report of a site fits.
+    package static let allowance = 12 << 10
+    /// The bytes that are buffered for an admitted upload. Each part costs two thread switches.
     package static let uploaded = 512 << 10
     /// With reading stopped, the buffer can exceed this size only at the end of input, when the channel
     /// drains the socket. Such a client is disconnected.
@@ -46,6 +47,14 @@ package struct RequestReader {
     private var intake = Intake.open
     /// Whether a body is being streamed.
     private var isUploading = false
+    /// The bytes of the current request that have left the buffer, and that its responder may still hold.
+    private var taken = (head: 0, body: 0)
+    /// The largest size that the current body can have before its sender is known.
+    private var largestBody = 0
+    /// The bytes that the `InputBudget` has granted.
+    var claimed = 0
+    /// Whether the responder has admitted the sender of the current upload.
+    private(set) var isAdmitted = false
     /// Whether the client has closed its side.
     var hasEnded = false
 
@@ -61,6 +70,9 @@ package struct RequestReader {
     }
     /// Whether no unparsed bytes are buffered.
     var isDry: Bool { inbound.readableBytes == 0 }
+
+    /// The request whose body is being collected.
+    var partialRequest: Request? { partial?.request }
 
     /// - Returns: False if the client has sent too much and must be disconnected.
     package mutating func append(_ bytes: consuming ByteBuffer) -> Bool {
@@ -78,11 +90,15 @@ package struct RequestReader {
     package mutating func next() throws(RequestRejection) -> Event? {
         // Only a body can produce an event without further bytes.
         while !isDry || partial != nil {
+            let buffered = inbound.readableBytes
             guard let event = try parser.next(&inbound) else { return nil }
             switch consume event {
             case .head(let head):
+                taken = (buffered - inbound.readableBytes, 0)
                 let (hasBody, expectsContinue) = (head.body != .none, head.expectsContinue)
                 guard hasBody else { return .request(Exchange(head)) }
+                largestBody = head.isUpload ? RequestUpload.unadmittedLimit : Int(parser.limits.body)
+                if case .length(let count) = head.body { largestBody = min(largestBody, Int(count)) }
                 if head.isUpload {
                     isUploading = true
                     return .upload(Exchange(head), expectsContinue: expectsContinue)
@@ -91,6 +107,7 @@ package struct RequestReader {
                 if expectsContinue, isDry { return .expectsContinue }
             case .body(var part):
                 // Bounded by the parser's limit on bodies.
+                taken.body += part.readableBytes
                 if partial?.request.body?.writeBuffer(&part) == nil { partial?.request.body = part }
             case .end:
                 guard let whole = partial.take() else { preconditionFailure("a body belongs to a request") }
@@ -119,6 +136,10 @@ package struct RequestReader {
             switch event {
             case .head: preconditionFailure("a head follows the end of the body before it")
             case .body(var part):
+                if !isAdmitted { taken.body += part.readableBytes }
+                guard taken.body <= RequestUpload.unadmittedLimit else {
+                    throw BodyParser.tooLarge(Int64(RequestUpload.unadmittedLimit))
+                }
                 // Coalesce chunks, which may be small.
                 if whole?.writeBuffer(&part) == nil { whole = part }
             case .end:
@@ -183,6 +204,36 @@ package struct RequestReader {
 
     // MARK: holding the client back
 
+    private var held: Int { inbound.readableBytes + taken.head + taken.body }
+
+    /// The bytes by which the input exceeds the allowance and the claims. It is negative while there is room.
+    var excess: Int { isAdmitted ? -1 : held - Self.allowance - claimed }
+    /// Whether the connection can do without its claims.
+    var needsNoClaim: Bool { isAdmitted || held < Self.allowance }
+    var isPaused: Bool { intake != .open }
+
+    /// The bytes that may still be needed to complete the head or the body that is arriving, or to reject it.
+    var largestRest: Int {
+        let limits = parser.limits
+        let missing =
+            rest == .body
+            ? largestBody - taken.body : limits.requestLine + limits.headerBytes - inbound.readableBytes
+        // Leaves room for the framing of chunks.
+        return max(0, missing) + 1024
+    }
+
+    /// Exempts the current upload from the budget.
+    mutating func admit() {
+        isAdmitted = true
+        taken = (0, 0)
+    }
+
+    /// Records that the current request has its response, so that only the bytes behind it still count.
+    mutating func answered() {
+        isAdmitted = false
+        taken = (0, 0)
+    }
+
     /// Records that the channel wants to read.
     /// - Returns: Whether it may read now. If not, `regulate` reports when it may.
     package mutating func mayRead() -> Bool {
@@ -196,7 +247,7 @@ package struct RequestReader {
     package mutating func regulate() -> Bool {
         // Free the buffer so that an idle connection uses no memory for requests.
         if isDry { inbound = ByteBuffer() }
-        let isFull = inbound.readableBytes >= (isUploading ? Self.uploaded : Self.pipelined)
+        let isFull = isAdmitted ? inbound.readableBytes >= Self.uploaded : excess >= 0
         let before = intake
         switch before {
         case .open:

@@ -3,14 +3,26 @@ import NIOCore
 /// A request body that is streamed as it arrives. Only the unread part is kept in memory, at most half a
 /// megabyte.
 ///
+/// Until `admit` is called, the sender counts as unknown: the body is charged to the `InputBudget`, has a deadline and
+/// may have `unadmittedLimit` bytes. If it fails one of these, the server's rejection replaces the response.
+///
 /// Read it to the end before responding. Otherwise the connection closes after the response, unless the rest
 /// of the body has already arrived.
 public final class RequestUpload: Sendable {
+    /// In bytes.
+    package static let unadmittedLimit = 2 << 20
+
     private let connection: NIOLoopBound<any UploadSource>
     private let eventLoop: any EventLoop
 
     init(_ connection: any UploadSource, on eventLoop: any EventLoop) {
         (self.connection, self.eventLoop) = (NIOLoopBound(connection, eventLoop: eventLoop), eventLoop)
+    }
+
+    /// Lifts the limits for unknown senders. Call it only when the headers have shown that the sender may make this
+    /// upload.
+    public func admit() {
+        eventLoop.execute { [connection] in connection.value.admit(self) }
     }
 
     /// Returns the next bytes, or nil at the end. Calls must not overlap.
@@ -31,6 +43,8 @@ protocol UploadSource: AnyObject {
     /// Passes the next part of the body to `reader`, immediately or when it arrives. Call it only on the
     /// connection's event loop.
     func handOn(to reader: @escaping UploadState.Reader)
+    /// Lifts the limits for unknown senders if `upload` is still arriving. Call it only on the connection's event loop.
+    func admit(_ upload: RequestUpload)
 }
 
 /// The reason why a streamed request body is incomplete.
@@ -62,6 +76,8 @@ struct UploadState {
     var hasEnded = false
     /// The error that ended the upload.
     var failure: UploadFailure?
+    /// Set if the server has ended the upload of an unknown sender.
+    var rejection: RequestRejection?
 
     init(expectsContinue: Bool) { self.expectsContinue = expectsContinue }
 

@@ -5,7 +5,7 @@ public protocol Responder: Sendable {
     /// Returns the response. It is called on the event loop, so it must not block and should be cheap. Use
     /// `.later` for work that has to wait.
     func respond(to request: Request) -> Answer
-    /// Returns whether the body of such a request is streamed through `Request.upload`, with no length limit.
+    /// Returns whether the body of such a request is streamed through `Request.upload`.
     /// Any other body is complete before `respond` is called. Called on the event loop.
     func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool
     /// Returns the client for which a trusted proxy has forwarded the request. Called on the event loop.

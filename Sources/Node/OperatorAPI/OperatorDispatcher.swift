@@ -55,6 +55,7 @@ package struct OperatorDispatcher: Responder {
         }
         let admission = try await admit(request, handler.rules.access)
         try Self.checkOrigin(of: request, handler.rules.webPages)
+        if case .role = handler.rules.access { request.upload?.admit() }
         let call = try await prepare(request, for: handler)
         return try await call(admission, audit)
     }

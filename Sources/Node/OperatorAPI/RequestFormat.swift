@@ -1,6 +1,5 @@
 import FoundationEssentials
 import HTTPFront
-import NIOCore
 import Support
 
 /// How a route's input is written to a request, and read from one.
@@ -93,13 +92,10 @@ package struct IncomingRequest: Sendable {
     /// Reads the body. Call it at most once.
     /// - Throws: `CommandFailure.usage` if an upload exceeds the route's limit.
     package func body() async throws -> [UInt8] {
-        var bytes = request.body.map { Array($0.readableBytesView) } ?? []
-        let limit = uploadLimit ?? 0
-        while let part = try await request.upload?.next() {
-            bytes += part.readableBytesView
-            guard bytes.count <= limit else {
-                throw CommandFailure(.usage, "the body exceeds \(limit >> 20) MiB")
-            }
+        // The server has already limited a body that is not streamed.
+        let limit = request.upload == nil ? Int.max : uploadLimit ?? 0
+        guard let bytes = try await request.readBody(upTo: limit) else {
+            throw CommandFailure(.usage, "the body exceeds \(limit >> 20) MiB")
         }
         return bytes
     }

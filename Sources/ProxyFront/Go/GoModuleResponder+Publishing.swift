@@ -39,6 +39,7 @@ extension GoModuleResponder {
         guard let upload = request.upload else {
             return .text(.badRequest, "the request body must be the module zip")
         }
+        upload.admit()
         do {
             let announced = request.headers["Content-Length"].flatMap { DecimalNumber.parse($0.utf8) }
             let file = try await receive(upload, announcedSize: announced)

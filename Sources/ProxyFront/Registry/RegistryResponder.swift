@@ -323,7 +323,8 @@ public final class RegistryResponder: Responder {
                 return .now(self.withRegistryHeaders(refusal, namespace: asked.namespace))
             }
             return .later {
-                self.withRegistryHeaders(await hosted.answer(admitted), namespace: asked.namespace)
+                request.upload?.admit()
+                return self.withRegistryHeaders(await hosted.answer(admitted), namespace: asked.namespace)
             }
         }
     }

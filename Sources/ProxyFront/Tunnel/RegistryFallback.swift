@@ -67,6 +67,7 @@ package struct RegistryFallback: Sendable {
                 headers: request.headers.filter { Self.isPassedOn($0.name.lowercased()) })
             forwarded.deadline = deadline
             if let upload = request.upload {
+                upload.admit()
                 let length = request.headers["Content-Length"].flatMap { Int64($0) }
                 forwarded.body = (UpstreamRequestBody(bodyStart) { try await upload.next() }, length)
             }

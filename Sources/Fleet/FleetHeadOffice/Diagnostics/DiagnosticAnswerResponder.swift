@@ -3,7 +3,6 @@ import FleetModel
 import FleetSite
 import Gossip
 import HTTPFront
-import NIOCore
 import Support
 
 /// Takes the answers of sites to diagnostic requests (docs/reference/http.md).
@@ -41,11 +40,10 @@ package struct DiagnosticAnswerResponder: Responder {
             return .text(.forbidden, "only an enrolled site or a client node may upload an answer")
         }
         guard asked != nil else { return .text(.notFound, "this site has no such request") }
-        var bytes = request.body.map { Array($0.readableBytesView) } ?? []
-        while bytes.count <= DiagnosticAnswer.byteLimit, let part = try await request.upload?.next() {
-            bytes += part.readableBytesView
-        }
-        guard fleet.diagnostics.update({ $0.record(bytes, for: id, from: sender) }) else {
+        request.upload?.admit()
+        guard let bytes = try await request.readBody(upTo: DiagnosticAnswer.byteLimit),
+            fleet.diagnostics.update({ $0.record(bytes, for: id, from: sender) })
+        else {
             return .text(.forbidden, "the answer is too large, or the node that was asked has not signed it")
         }
         return .text(.ok, "ok")

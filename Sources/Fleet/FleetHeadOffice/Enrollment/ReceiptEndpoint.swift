@@ -2,12 +2,15 @@ import Access
 import FleetModel
 import Gossip
 import HTTPFront
-import NIOCore
 import PullThrough
 import Support
 
 /// Takes the receipt with which a node requests its profile.
 struct ReceiptEndpoint {
+    /// While recovery is closed, a receipt cannot admit an unknown login, and only tells the operator to open recovery.
+    /// One with more bytes than this is refused unread.
+    private static let closedLimit = 64 << 10
+
     let service: EnrollmentService
     let access: AccessRules
     let audit: any AuditLog
@@ -19,18 +22,17 @@ struct ReceiptEndpoint {
         guard request.siteToken != nil else { return nil }
         let refusals = service.store.refusals
         let client = request.client ?? "unknown"
-        if access.site(of: request) == nil, refusals.isRateLimited(client) {
+        let isEnrolled = access.site(of: request) != nil
+        if !isEnrolled, refusals.isRateLimited(client) {
             return .text(
                 Status(429), "too many invalid receipts from this address", headers: ["Retry-After": "60"])
         }
+        let length = request.headers["Content-Length"].flatMap { Int($0) } ?? 0
+        guard isEnrolled || service.store.recovery.isOpen || length <= Self.closedLimit else { return nil }
+        if isEnrolled { request.upload?.admit() }
+        let bytes = try await request.readBody(upTo: ReceiptRequest.byteLimit)
         defer { if access.site(of: request) == nil { refusals.countFailure(of: client) } }
-        var bytes = request.body.map { Array($0.readableBytesView) } ?? []
-        while let part = try await request.upload?.next() {
-            bytes += part.readableBytesView
-            guard bytes.count <= ReceiptRequest.byteLimit else {
-                return .text(Status(413), "a receipt has at most 1 MiB")
-            }
-        }
+        guard let bytes else { return .text(Status(413), "a receipt has at most 1 MiB") }
         guard let returned = try? ReceiptRequest(parsing: bytes) else { return nil }
         let key = "\(returned.node)"
         if let receipt = service.open(returned),

@@ -4,7 +4,6 @@ import FleetSite
 import Gossip
 import HTTPFront
 import Logging
-import NIOCore
 import Problems
 import Support
 
@@ -31,9 +30,9 @@ extension FleetService {
         guard let login = environment.access.site(of: request) else {
             return .text(.forbidden, "only an enrolled site may return a list")
         }
-        var bytes = request.body.map { Array($0.readableBytesView) } ?? []
-        while bytes.count <= SignedRollout.byteLimit, let part = try await request.upload?.next() {
-            bytes += part.readableBytesView
+        request.upload?.admit()
+        guard let bytes = try await request.readBody(upTo: SignedRollout.byteLimit) else {
+            throw WireError.malformed("the list is too long")
         }
         if let signer = SignedRollout.claimedSigner(of: bytes), signer != node,
             !environment.isHeadOfficePeer(signer)

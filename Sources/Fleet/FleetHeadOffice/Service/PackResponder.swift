@@ -4,7 +4,6 @@ import FleetPack
 import FleetPlan
 import FleetSite
 import HTTPFront
-import NIOCore
 import Support
 
 /// Serves `/api/v1/fleet/pack`, where a site gets what it lacks of a revision (Sources/Fleet/pack-format.md).
@@ -43,13 +42,12 @@ package struct PackResponder: Responder {
         guard await sync.mayReadLists(request) else {
             return .text(.forbidden, "only the nodes whose reports count may fetch rollouts")
         }
-        var bytes = request.body.map { Array($0.readableBytesView) } ?? []
-        while let part = try await request.upload?.next() {
-            bytes += part.readableBytesView
-            guard bytes.count <= PackRequest.byteLimit else { throw WireError.malformed("it is too long") }
+        let isKnown = await sync.hasLogin(request) || environment.access.site(of: request) != nil
+        if isKnown { request.upload?.admit() }
+        guard let bytes = try await request.readBody(upTo: PackRequest.byteLimit) else {
+            throw WireError.malformed("it is too long")
         }
         let asked = try PackRequest(parsing: bytes)
-        let isKnown = await sync.hasLogin(request) || environment.access.site(of: request) != nil
         // A regional parent and its sites get a new list from the head office at the same time.
         if !Uplink.all(in: environment).isEmpty {
             _ = try await fleet.library.lists.wait(within: Self.listTimeout, clock: fleet.clock.monotonic) {
