@@ -439,15 +439,16 @@ struct RefusedNodesTests {
         usual.record(early, credential: "c", from: "a", now: 1)
         list.record(early, credential: "c", from: "a", now: 1)
         list.record(try report("not-enrolled", address: nil), credential: "c", from: "a", now: 1)
-        #expect(list.status(now: 1).map(\.awaited) == [true, false])
-        #expect(usual.status(now: 1).map(\.awaited) == [false])
+        #expect(list.status(hiding: KnownSites { _ in false }, now: 1).map(\.awaited) == [true, false])
+        #expect(usual.status(hiding: KnownSites { _ in false }, now: 1).map(\.awaited) == [false])
         #expect(usual.secondsLeft(interval: .seconds(30), now: 0) == nil)
         #expect([0, 123_000].map { list.secondsLeft(interval: .seconds(30), now: $0) } == [123, nil])
         var restarted = RefusedNodes(list.saved, now: day)
         for signed in [early, try report("late")] {
             restarted.record(signed, credential: "c", from: "a", now: day)
         }
-        #expect(restarted.status(now: day).map(\.awaited) == [true, false])
+        #expect(
+            restarted.status(hiding: KnownSites { _ in false }, now: day).map(\.awaited) == [true, false])
     }
 
     @Test func anAwaitedNodeStaysListedWhileItIsSilent() throws {
@@ -459,8 +460,13 @@ struct RefusedNodesTests {
         let saved = try JSONCoding.decode(RefusedNodes.Saved.self, from: try JSONCoding.encode(list.saved))
         var restarted = RefusedNodes(saved, now: day)
         restarted.prune(now: 2 * day) { _ in false }
-        #expect(list.status(now: day).map { "\($0.name) \($0.awaited)" } == ["shop true"])
-        #expect(restarted.status(now: day) == list.status(now: day))
+        #expect(
+            list.status(hiding: KnownSites { _ in false }, now: day).map { "\($0.name) \($0.awaited)" } == [
+                "shop true"
+            ])
+        #expect(
+            restarted.status(hiding: KnownSites { _ in false }, now: day)
+                == list.status(hiding: KnownSites { _ in false }, now: day))
         restarted.prune(now: 31 * day) { _ in false }
         #expect(RefusedNodes(restarted.saved, now: 31 * day).entries.isEmpty)
     }
@@ -483,6 +489,9 @@ struct RefusedNodesTests {
         #expect(counts == [1, RefusedNodes.limitPerAddress])
         list = RefusedNodes(list.saved, now: 1)
         for signed in [shop, try report("next")] { list.record(signed, credential: "c", from: "b", now: 1) }
-        #expect(list.status(now: 1).map { "\($0.name) \($0.awaited)" } == ["next false"])
+        #expect(
+            list.status(hiding: KnownSites { _ in false }, now: 1).map { "\($0.name) \($0.awaited)" } == [
+                "next false"
+            ])
     }
 }

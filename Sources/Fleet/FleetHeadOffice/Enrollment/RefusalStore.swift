@@ -94,11 +94,10 @@ final class RefusalStore: Sendable {
     func noteReturn(of names: [String]) { alarms.update { $0.returned += names } }
 
     /// A node keeps only its last alarms, so the nodes of one minute share one.
-    func raiseAlarms(in index: InventoryIndex) {
-        let now = Self.now
-        let list = current(in: index)
+    func raiseAlarms(about listed: [FleetStatus.RefusedNode]) {
+        let (list, now) = (nodes.value, Self.now)
         // A node with a receipt returns within moments of its first report.
-        let refused = list.status(now: now).filter {
+        let refused = listed.filter {
             $0.awaited && now - (list.entries[$0.key]?.first ?? now) >= 3000
         }
         let due: [Problem] = alarms.update { alarms in

@@ -7,7 +7,8 @@ extension FleetService {
     private var refusals: RefusalStore { office.value.inventory.refusals }
 
     var refusedNodes: [FleetStatus.RefusedNode] {
-        office.value.inventory.read(refusals.current).status(now: RefusalStore.now)
+        let nodes = office.value.inventory.read(refusals.current)
+        return nodes.entries.isEmpty ? [] : nodes.status(hiding: knownSites, now: RefusalStore.now)
     }
 
     /// How long running sites may still need to reach this node after a restore.
@@ -31,7 +32,7 @@ extension FleetService {
         let epoch = await environment.node.cluster?.savedRevocations()?.number ?? 0
         refusals.nodes.update { $0.start(inEpoch: epoch) }
         await PeriodicTask.run(clock: clock.monotonic) {
-            office.value.inventory.read(refusals.raiseAlarms)
+            refusals.raiseAlarms(about: refusedNodes)
             do { try await refusals.save() } catch {
                 logger.error("failed to save the refused nodes; retrying in a minute: \(error)")
                 return .seconds(60)

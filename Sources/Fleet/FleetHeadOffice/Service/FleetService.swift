@@ -1,5 +1,6 @@
 import FleetModel
 import FleetPlan
+import FleetRelay
 import FleetSite
 import Gossip
 import Logging
@@ -17,6 +18,8 @@ package final class FleetService: Sendable {
     /// The addresses from which nodes without a login have recently sent accepted reports.
     let reportingAddresses = Watched(ExpiringCache<String, Bool>(limit: FleetTable.nodeLimit))
     let regionalParents = Watched(RegionalParents())
+    let parentChallenges = Watched(ParentChallenges())
+    let answeredRequests = Watched(AnsweredRequests())
     let revocations = Watched(RevocationList?.none)
     let diagnostics = Watched(DiagnosticQueue())
     let publisher: RolloutPublisher
@@ -231,7 +234,9 @@ package final class FleetService: Sendable {
         status.recovery = recovery
         if sources.inventory.exists {
             let now = clock.milliseconds
-            status.candidates = currentCandidates.map { $0.status(now: now) }.sorted {
+            let known = knownSites
+            let shown = currentCandidates.filter { $0.hasLogin || !known.isClaimed(by: $0.signed.report) }
+            status.candidates = shown.map { $0.status(now: now) }.sorted {
                 ($0.site, $0.key) < ($1.site, $1.key)
             }
         }
@@ -242,6 +247,15 @@ package final class FleetService: Sendable {
             status.rollouts[index].canarySecondsLeft = publisher.canarySecondsLeft(summary.name)
         }
         return status
+    }
+
+    /// The sites of the site list, of the reports that count, and of the cluster's members.
+    var knownSites: KnownSites {
+        let (current, table) = (environment, table.value)
+        let inventory = current.inventory
+        let zones = Set(
+            current.members.map { FleetEnvironment.defaultSite(zone: $0.zone, node: $0.name ?? "") })
+        return KnownSites { inventory.sites[$0] != nil || table.hasReports(ofSite: $0) || zones.contains($0) }
     }
 
     var reportedPlatforms: [SitePlatforms] {

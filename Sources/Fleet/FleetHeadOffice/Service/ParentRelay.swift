@@ -14,8 +14,16 @@ struct ParentRelay: Responder {
     /// In seconds. It exceeds the longest heartbeat of a poll.
     private static let longestWait = 660
 
-    let fleet: FleetService
-    let sealed: [UInt8]
+    private let fleet: FleetService
+    private let sealed: [UInt8]?
+
+    /// - Parameter sealed: the request's body, or nil to read it once the caller is admitted.
+    static func respond(to request: Request, _ fleet: FleetService, sealed: [UInt8]?) -> Answer {
+        let gate = LoginGate(ParentRelay(fleet: fleet, sealed: sealed), access: fleet.environment.access) {
+            .text($0.status, $0.reason, headers: $0.headers)
+        }
+        return gate.respond(to: request)
+    }
 
     func respond(to request: Request) -> Answer {
         .later {
@@ -26,12 +34,22 @@ struct ParentRelay: Responder {
             } catch {
                 return .text(.serviceUnavailable, "\(error)")
             }
+            let bytes: [UInt8]
+            do { bytes = try await body(of: request) } catch { return RelayResponder.rejection(error) }
             // As a client's traffic, the reports of other sites would keep pausing this node's downloads.
-            return await Flow.$isPrefetch.withValue(true) { await passOn(request) }
+            return await Flow.$isPrefetch.withValue(true) { await passOn(bytes, in: request) }
         }
     }
 
-    private func passOn(_ request: Request) async -> Response {
+    private func body(of request: Request) async throws -> [UInt8] {
+        if let sealed { return sealed }
+        let bytes = try await RelayResponder.body(of: request)
+        // A malformed request is not worth the WAN link.
+        _ = try SealedRequest.open(bytes, with: fleet.environment.node.key)
+        return bytes
+    }
+
+    private func passOn(_ sealed: [UInt8], in request: Request) async -> Response {
         let chain = RequestChain(via: request.headers["Via"] ?? "")
         let hop = RequestChain.Hop(id: Base64URL.encode(Array(fleet.node.bytes.prefix(9))))
         if let reason = chain.rejectionReason(at: hop) { return .text(Status(508), reason) }

@@ -36,33 +36,35 @@ package struct RelayResponder: Responder {
         guard request.method == .post else {
             return .now(.text(.methodNotAllowed, "only POST is allowed", headers: ["Allow": "POST"]))
         }
+        // An enrolled node only passes requests on, so the headers decide whether it reads one.
+        let isOnlyParent = fleet.environment.profileHash != nil && fleet.office.value.inventory.isEmpty
+        if isOnlyParent { return ParentRelay.respond(to: request, fleet, sealed: nil) }
         return .later {
             do {
                 let bytes = try await Self.body(of: request)
                 if let (opened, secret) = try SealedRequest.open(bytes, with: fleet.environment.node.key) {
-                    return Self.sealing(await answer(opened, in: request), secret: secret)
+                    return Self.sealing(await answer(opened, secret: secret, in: request), secret: secret)
                 }
-                let relay = ParentRelay(fleet: fleet, sealed: bytes)
-                let gate = LoginGate(relay, access: fleet.environment.access) {
-                    .text($0.status, $0.reason, headers: $0.headers)
-                }
-                return await gate.respond(to: request).response()
+                return await ParentRelay.respond(to: request, fleet, sealed: bytes).response()
             } catch {
-                return .text(Status(422), "invalid sealed request: \(error)")
+                return Self.rejection(error)
             }
         }
     }
 
-    private static func body(of request: Request) async throws -> [UInt8] {
-        var bytes = request.body.map { Array($0.readableBytesView) } ?? []
-        while let part = try await request.upload?.next() {
-            bytes += part.readableBytesView
-            guard bytes.count <= SealedRequest.byteLimit else { throw WireError.malformed("it is too long") }
+    static func rejection(_ error: any Error) -> Response {
+        .text(Status(422), "invalid sealed request: \(error)")
+    }
+
+    /// The upload is never admitted, because the login of a parent says nothing about the sender behind it.
+    static func body(of request: Request) async throws -> [UInt8] {
+        guard let bytes = try await request.readBody(upTo: SealedRequest.byteLimit) else {
+            throw WireError.malformed("it is too long")
         }
         return bytes
     }
 
-    private func answer(_ opened: SealedRequest, in carrier: Request) async -> Response {
+    private func answer(_ opened: SealedRequest, secret: [UInt8], in carrier: Request) async -> Response {
         let method: HTTPMethod =
             switch opened.method {
             case .get: .get
@@ -78,6 +80,17 @@ package struct RelayResponder: Responder {
         guard request.siteToken != nil else {
             return .text(.forbidden, "only enrolled nodes may seal requests")
         }
+        // A repeated report or ticket is recognized by its route, and other GET requests change nothing.
+        func isFirstCopy() -> Bool {
+            guard method != .get, let node = fleet.environment.access.site(of: request)?.node else {
+                return true
+            }
+            return fleet.answeredRequests.update { $0.note(secret: secret, of: node) }
+        }
+        // A parent can repeat a request after a timeout. With this status, its sender tries again.
+        guard isFirstCopy() else { return .text(.serviceUnavailable, "this request was already answered") }
+        // A receipt makes its login known.
+        defer { _ = isFirstCopy() }
         let site = fleet.environment.access.site(of: carrier)?.site
         return await Self.$deliveringSite.withValue(site) { await siteRoutes.respond(to: request).response() }
     }

@@ -126,11 +126,16 @@ package struct SyncResponder: Responder {
         case .accepted: break
         case .candidate(let reason):
             let source = isForMembers ? nil : request.client
-            fleet.candidateList.update { $0.record(signed, from: source, now: fleet.clock.milliseconds) }
+            fleet.candidateList.update {
+                $0.record(signed, from: source, hasLogin: isLoggedIn, now: fleet.clock.milliseconds)
+            }
             return refuse(signed.report, reason)
         case .refused(let reason): return refuse(signed.report, reason)
         }
         let record = environment.inventory.site(ofNode: key)
+        if let record, let sequence = challenge(to: signed, at: record.name) {
+            return Self.binary(SyncReply(to: signed.report, sequence: sequence, rollouts: []).encoded)
+        }
         let parts = try clientListParts(in: fields)
         // Both change together, because a list that is out of date for a moment would restart a canary's time.
         let (outcome, row, missingPages) = fleet.table.update { table in
@@ -144,9 +149,12 @@ package struct SyncResponder: Responder {
                 "this node lists \(FleetTable.nodeLimit) nodes; remove retired ones with edgenode fleet forget"
             )
         }
-        if let record { noteParent(of: signed, at: record.name, request, latest: row?.signed ?? signed) }
+        // A parent forwards plain reports with a delay, so a later one may have overtaken them.
+        if let record, outcome == .recorded || RelayResponder.deliveringSite == nil {
+            noteParent(of: signed, at: record.name, request, latest: row?.signed ?? signed)
+        }
         // A site's guests share its address, so a node that has a login does not vouch for the address.
-        if !isLoggedIn, environment.access.site(of: request) == nil {
+        if outcome == .recorded, !isLoggedIn, environment.access.site(of: request) == nil {
             fleet.reportingAddresses.update {
                 $0.set(true, for: request.client ?? "", until: fleet.clock.now + Self.listPeriod)
             }
@@ -175,7 +183,9 @@ package struct SyncResponder: Responder {
                 for: signed, profileHash: reply.profileHash, neighbors: neighbors, in: snapshot)
         }
         // This comes after the session is opened, so that a later request ends it.
-        if report.sections != nil, let login = environment.access.site(of: request), login.node == key {
+        if outcome == .recorded, report.sections != nil, let login = environment.access.site(of: request),
+            login.node == key
+        {
             reply.diagnostics = fleet.diagnostics.update {
                 $0.take(ofSite: login.site, by: key, now: fleet.clock.now)
             }
@@ -184,15 +194,30 @@ package struct SyncResponder: Responder {
         return Self.binary(reply.encoded)
     }
 
+    /// Returns the sequence number from which a node must continue before its sealed reports count on this route.
+    private func challenge(to signed: SignedReport, at site: String) -> UInt64? {
+        guard let parent = RelayResponder.deliveringSite, parent != site else { return nil }
+        let latest = fleet.table.value.rows[signed.node]?.signed.report.sequence ?? 0
+        return fleet.parentChallenges.update {
+            $0.challenge(
+                signed.report.sequence, of: "\(signed.node)", through: parent, latest: latest,
+                lead: .random(in: ParentChallenges.leads), now: fleet.clock.now)
+        }
+    }
+
     /// Records the enrolled site through which a report has come, in a sealed request or forwarded with its login.
     private func noteParent(
         of signed: SignedReport, at site: String, _ request: Request, latest: SignedReport
     ) {
+        let (node, latest) = ("\(signed.node)", latest.report.sequence)
+        // The parent may still deliver the report that another head office node has passed on.
+        if isForMembers {
+            return fleet.regionalParents.update { $0.dropFormerParents(of: node, latest: latest) }
+        }
         let sender = RelayResponder.deliveringSite ?? fleet.environment.access.site(of: request)?.site
         fleet.regionalParents.update {
             $0.record(
-                signed.report.sequence, of: "\(signed.node)", through: sender == site ? nil : sender,
-                latest: latest.report.sequence)
+                signed.report.sequence, of: node, through: sender == site ? nil : sender, latest: latest)
         }
     }
 

@@ -7,6 +7,8 @@ package struct CandidateList: Sendable {
         package let signed: SignedReport
         /// The address from which the report came. Nil for a cluster member.
         let source: String?
+        /// Whether the caller was a cluster member, or a user or token of this node.
+        package let hasLogin: Bool
         let received: Int64
 
         package func status(now: Int64) -> FleetStatus.Candidate {
@@ -28,9 +30,16 @@ package struct CandidateList: Sendable {
 
     /// When the list is full, the address with the most entries loses its oldest one. Many keys from one address
     /// therefore do not displace a node at another.
-    package mutating func record(_ signed: SignedReport, from source: String?, now: Int64) {
-        all.removeAll { $0.signed.node == signed.node || now - $0.received >= Self.lifetime }
-        all.append(Entry(signed: signed, source: source, received: now))
+    package mutating func record(
+        _ signed: SignedReport, from source: String?, hasLogin: Bool = false, now: Int64
+    ) {
+        all.removeAll { now - $0.received >= Self.lifetime }
+        if let known = all.firstIndex(where: { $0.signed.node == signed.node }) {
+            // A copy of a report must not change the address that an operator checks.
+            guard all[known].signed.report.sequence < signed.report.sequence else { return }
+            all.remove(at: known)
+        }
+        all.append(Entry(signed: signed, source: source, hasLogin: hasLogin, received: now))
         guard all.count > Self.limit else { return }
         let counts = Dictionary(all.lazy.map { ($0.source, 1) }, uniquingKeysWith: +)
         let most = counts.values.max()

@@ -91,6 +91,8 @@ package struct FleetTable: Sendable {
         nodesBySite.keys.filter(isIncluded).flatMap { nodesBySite[$0] ?? [] }.compactMap { rows[$0]?.signed }
     }
 
+    package func hasReports(ofSite name: String) -> Bool { nodesBySite[name]?.isEmpty == false }
+
     /// Records that a node's latest report still holds.
     package mutating func markSeen(_ node: NodeID, at time: Int64) { rows[node]?.markSeen(at: time) }
 

@@ -159,8 +159,9 @@ package struct RefusedNodes: Sendable {
         return keys.count
     }
 
-    package func status(now: Int64) -> [FleetStatus.RefusedNode] {
-        entries.map { key, entry in
+    /// Leaves out the nodes that claim a known site. An operator can still adopt them by their keys.
+    package func status(hiding known: KnownSites, now: Int64) -> [FleetStatus.RefusedNode] {
+        entries.filter { !known.isClaimed(by: $1.signed.report) }.map { key, entry in
             let report = entry.signed.report
             return FleetStatus.RefusedNode(
                 site: report.site.name, name: report.name, key: key,
