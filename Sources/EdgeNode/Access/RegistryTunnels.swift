@@ -118,7 +118,8 @@ final class RegistryTunnels: TunnelService {
         let client: ForwardingClient
         do {
             client = try ForwardingClient(
-                proxies: proxies, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+                proxies: proxies, range: docker == nil ? .network : .any,
+                group: MultiThreadedEventLoopGroup.singleton, logger: logger)
         } catch {
             logger.warning("docker bypasses the node, because the registries cannot be reached: \(error)")
             return nil

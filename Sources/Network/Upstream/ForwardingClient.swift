@@ -15,6 +15,8 @@ package struct ForwardedRequest: Sendable {
     package var body: (parts: UpstreamRequestBody, length: Int64?)?
     /// The deadline for the response headers.
     package var deadline = NIODeadline.distantFuture
+    /// Whether the server must have a public address, even if the client's range is wider.
+    package var needsPublicAddress = false
 
     package init(_ method: String, _ url: UpstreamURL, headers: [(name: String, value: String)] = []) {
         self.method = method
@@ -91,11 +93,14 @@ package final class ForwardingClient: Sendable {
     private static let stallTimeout = Duration.seconds(600)
 
     private let tls: TLSConfiguration
+    private let range: AddressRange
     private let direct: ConnectionPools
+    private let directToPublic: ConnectionPools
     private let proxied: [ProxiedClient]
 
     /// Blocks.
-    package init(proxies: [OutboundProxy], group: any EventLoopGroup, logger: Logger)
+    /// - Parameter range: applies to the servers, and not to the proxies. A proxy resolves names itself.
+    package init(proxies: [OutboundProxy], range: AddressRange, group: any EventLoopGroup, logger: Logger)
         throws(UpstreamClientError)
     {
         tls = try HTTPUpstreamClient.tls([])
@@ -107,12 +112,17 @@ package final class ForwardingClient: Sendable {
         proxied = try proxies.map { [configuration] (proxy) throws(UpstreamClientError) in
             try ProxiedClient(proxy, group: group, configuration: configuration, logger: logger)
         }
+        self.range = range
+        range.restrict(&configuration)
         direct = ConnectionPools(group: group, configuration: configuration)
+        AddressRange.public.restrict(&configuration)
+        directToPublic = ConnectionPools(group: group, configuration: configuration)
     }
 
     deinit {
-        Task { [direct, proxied] in
+        Task { [direct, directToPublic, proxied] in
             try? await direct.shutdown()
+            try? await directToPublic.shutdown()
             for client in proxied { try? await client.shutdown() }
         }
     }
@@ -129,6 +139,8 @@ package final class ForwardingClient: Sendable {
                 // The server may have closed an idle connection at that moment.
                 return try await execute(message, request)
             }
+        } catch let violation as AddressRange.Violation {
+            throw .unusable(upstream: request.url.origin.authority, reason: "\(violation)")
         } catch {
             var limits = HTTPUpstreamClient.Configuration(redirects: RedirectPolicy(configured: []))
             limits.connectTimeout = Self.connectTimeout
@@ -159,11 +171,13 @@ package final class ForwardingClient: Sendable {
     private func execute(_ message: HTTPClientRequest, _ request: ForwardedRequest) async throws
         -> ForwardedResponse
     {
+        guard !range.excludes(request.url.origin) else { throw AddressRange.Violation(range: range) }
         let response: HTTPClientResponse
         if let proxy = proxied.first(where: { $0.proxy.serves(request.url.origin) }) {
             response = try await proxy.execute(message, to: request.url, deadline: request.deadline)
         } else {
-            response = try await direct.execute(message, deadline: request.deadline)
+            let pools = request.needsPublicAddress ? directToPublic : direct
+            response = try await pools.execute(message, deadline: request.deadline)
         }
         return ForwardedResponse(response, from: self)
     }

@@ -6,7 +6,7 @@ import RegistryCore
 import Support
 import Upstream
 
-/// Passes a request in a tunnel to the real registry, with the client's own credentials. Nothing is stored.
+/// Passes a request in a tunnel to the real registry, with the client's own credentials. Its response is not stored.
 package struct RegistryFallback: Sendable {
     /// The callers of a tunnel.
     package enum Callers: Sendable {
@@ -56,7 +56,9 @@ package struct RegistryFallback: Sendable {
     ) async throws(RegistryError) -> Response {
         let credentials = try await admit(request, offered)
         do throws(UpstreamFailure) {
-            if await isBehindRouter(request),
+            let mayBeFirewalled = mayBeFirewalled(request)
+            let needsLogin = mayBeFirewalled ? await isInternal() : false
+            if needsLogin,
                 let refusal = try await refusalWithoutLogin(of: request, credentials, deadline: deadline)
             {
                 return refusal
@@ -66,6 +68,8 @@ package struct RegistryFallback: Sendable {
                 UpstreamURL(origin: registry.origin, path: request.target, query: request.query),
                 headers: request.headers.filter { Self.isPassedOn($0.name.lowercased()) })
             forwarded.deadline = deadline
+            // The name may have another address by the time of the connection.
+            forwarded.needsPublicAddress = mayBeFirewalled && !needsLogin
             if let upload = request.upload {
                 upload.admit()
                 let length = request.headers["Content-Length"].flatMap { Int64($0) }
@@ -107,11 +111,14 @@ package struct RegistryFallback: Sendable {
         return isForEdgenode && !isHeadOffice ? credentials.anonymous : credentials
     }
 
-    /// Returns whether the registry is in an internal network, and the caller in another subnet than the node. A
-    /// firewall may then keep the caller from the registry.
-    private func isBehindRouter(_ request: Request) async -> Bool {
-        guard case .network(isPublic: false, let isNeighbor) = callers, !isNeighbor(request.client ?? "")
-        else { return false }
+    /// Returns whether the caller is in another subnet than the node, so that a firewall may keep it from a registry in
+    /// an internal network.
+    private func mayBeFirewalled(_ request: Request) -> Bool {
+        guard case .network(isPublic: false, let isNeighbor) = callers else { return false }
+        return !isNeighbor(request.client ?? "")
+    }
+
+    private func isInternal() async -> Bool {
         let addresses = await SystemHostResolver().addresses(of: registry.origin.host)
         return addresses.isEmpty || !addresses.allSatisfy(\.isPublic)
     }
