@@ -51,7 +51,14 @@ final class ConfigurationReloader: Sendable {
         logger = parts.persistent.output.logger("node")
     }
 
-    func responder() -> any Responder {
+    func responder() -> any Responder { checkingHost(clientResponder()) }
+
+    /// The other nodes serve their network under any name.
+    private func checkingHost(_ responder: any Responder) -> any Responder {
+        parts.configuration.mode.isClientNode ? ForeignHostResponder(responder) : responder
+    }
+
+    private func clientResponder() -> any Responder {
         let access = parts.configuration.access
         let proxies = access.trustedProxies
         let routes = PullObserver.observing(
@@ -64,8 +71,9 @@ final class ConfigurationReloader: Sendable {
 
     /// Applies the current configuration to the requests of clients, including those in tunnels.
     func replaceResponders(of server: HTTPServer) {
-        let responder = responder()
-        server.replace(responder)
+        let responder = clientResponder()
+        server.replace(checkingHost(responder))
+        // In a tunnel, the host is the registry's.
         server.replace(tunnels: parts.tunnels(to: responder))
     }
 
@@ -74,7 +82,7 @@ final class ConfigurationReloader: Sendable {
             guard let self else { throw CommandFailure(.unavailable, "the node is stopping") }
             return try await reload()
         }
-        return Router(parts.routes + routes)
+        return checkingHost(Router(parts.routes + routes))
     }
 
     func serves(_ server: HTTPServer, _ control: HTTPServer, _ warming: ScheduledWarming) {

@@ -37,6 +37,8 @@ public struct Request: Sendable {
     /// Whether the request is passed to its registry if the node cannot serve it, so that an error is not yet a
     /// failed pull.
     package var hasFallback = false
+    /// Whether the `Host` is a name that a web page may have pointed at this node. Only a client node sets it.
+    package var hasForeignHost = false
     /// An ID that is unique in this process and assigned in order of arrival. It correlates the log lines of
     /// one request.
     public var id: UInt64

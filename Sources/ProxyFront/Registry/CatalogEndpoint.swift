@@ -34,7 +34,9 @@ struct CatalogEndpoint: Sendable {
         }
         var repositories: [String] = []
         // Drop rejected credentials, so that a wrong password is not checked again for each name.
-        let caller = admission.rejectionReason == nil ? request : Request(target: request.target)
+        var anonymous = Request(target: request.target)
+        anonymous.hasForeignHost = request.hasForeignHost
+        let caller = admission.rejectionReason == nil ? request : anonymous
         do {
             for repository in try await store.repositories(prefix: prefix)
             where await isShown(repository, to: caller) {

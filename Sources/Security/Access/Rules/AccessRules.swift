@@ -21,6 +21,9 @@ public final class AccessRules: AccessControl {
         let contains: @Sendable (RegistryHost) -> Bool
     }
 
+    private static let foreignHost = AccessDenial.forbidden(
+        reason: "a client node serves private content only as localhost or at an IP address; use 127.0.0.1")
+
     private let loginRequired = Mutex(RegistryFilter { _ in false })
     private let settings: AccessSettings
     private let authenticator: Authenticator
@@ -222,7 +225,11 @@ public final class AccessRules: AccessControl {
             scope.site = grants(ofSite: site.name)
             return .success(scope)
         }
-        let scope = AccessScope(authorizer.summary, for: located(principal, request))
+        var rules = authorizer.summary
+        if request.hasForeignHost, principal == nil {
+            for index in rules.indices where rules[index].grant != .nothing { rules[index].grant = .public }
+        }
+        let scope = AccessScope(rules, for: located(principal, request))
         guard scope.givesAnything else {
             return .failure(
                 Admission(user: principal?.description).denial(of: "the content of this node", request))
@@ -324,12 +331,17 @@ public final class AccessRules: AccessControl {
                 return .failure(.unauthorized(reason: "this registry requires credentials"))
             }
         case .module, .repository:
+            let mayBeWebPage = request.hasForeignHost && principal == nil
             principal = located(principal, request)
-            let rights: Authorizer.Rights
+            var rights: Authorizer.Rights
             if let site = principal, site.kind == .site {
                 rights = self.rights(ofSite: site, on: resource, limiting: &admission)
             } else {
                 rights = self.rights(of: principal, on: resource)
+            }
+            if mayBeWebPage, rights.includesPrivate || rights.mayPush || rights.mayDelete {
+                rights = Authorizer.Rights(mayPull: rights.mayPull)
+                admission.rejectionReason = admission.rejectionReason ?? Self.foreignHost
             }
             if let label = rights.assumedLabel, admission.rejectionReason == nil {
                 admission.rejectionReason = admission.denial(of: resource, assuming: label)
