@@ -39,4 +39,21 @@ package struct NameConstraint: Hashable, Sendable, CustomStringConvertible {
         }
         entries = ["permitted;IP:\(host)/\(mask.joined(separator: separator))"]
     }
+
+    private init(name host: HostName, withSubdomains: Bool) {
+        description = host.description
+        entries = ["permitted;DNS:\(host)"] + (withSubdomains ? [] : ["excluded;DNS:.\(host)"])
+    }
+
+    /// Returns the constraints that permit only these hosts. An exclusion overrides a permission, so a name keeps its
+    /// subdomains if one of them is among the hosts.
+    package static func only(_ hosts: [HostName]) -> [NameConstraint] {
+        let names = hosts.filter { !$0.isAddress }.map { host in
+            NameConstraint(
+                name: host, withSubdomains: hosts.contains { $0.description.hasSuffix(".\(host)") })
+        }
+        let addresses = hosts.filter(\.isAddress).map(\.description)
+        // A kind without an entry would be unconstrained.
+        return names + (["invalid", "0.0.0.0"] + addresses).compactMap { NameConstraint($0) }
+    }
 }

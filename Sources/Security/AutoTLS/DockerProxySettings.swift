@@ -11,8 +11,8 @@ package struct DockerProxySettings: Codable, Equatable, Sendable {
     /// Other users of the machine must not learn it.
     package let secret: String
     /// The certificate of the machine's CA, as PEM. dockerd must trust it for each tunneled registry.
-    package let authorityCertificate: String
-    /// The key of the machine's CA, as PEM. It never leaves the machine.
+    package var authorityCertificate: String
+    /// The key of the machine's CA, as PEM. It is made on the machine, and replaced together with the node's key.
     package let authorityKey: String
     /// The URL of an HTTPS proxy that reaches the registries as dockerd did before, or nil to connect directly.
     package var earlierProxy: String?
@@ -20,11 +20,23 @@ package struct DockerProxySettings: Codable, Equatable, Sendable {
     package var registryAuthorities: [String: String] = [:]
 
     /// Creates a new secret and a new CA.
-    package init() throws {
-        let key = try PrivateKey()
+    package init(permitting hosts: [HostName]) throws {
         secret = Hex.encode(Blake2b.random(32))
-        authorityCertificate = try RegistryAuthority.create(key: key).certificate.pem
-        authorityKey = key.pem
+        authorityKey = try PrivateKey().pem
+        authorityCertificate = ""
+        try permit(hosts)
+    }
+
+    /// Replaces the CA's certificate with one that has the same key and name, and permits only these hosts.
+    package mutating func permit(_ hosts: [HostName]) throws {
+        let key = try PrivateKey(pem: authorityKey)
+        authorityCertificate = try CertificateAuthority(key: key, permitting: NameConstraint.only(hosts))
+            .certificate.pem
+    }
+
+    /// Returns whether `authorityKey` is the key of a CA's certificate in PEM.
+    package func isKey(of certificate: String) -> Bool {
+        RegistryAuthority(pem: certificate + authorityKey) != nil
     }
 
     package static func path(in dataDirectory: String) -> String { dataDirectory + "/docker-proxy.json" }

@@ -7,7 +7,7 @@ import Support
 /// key that is derived from the site's secret, so the certificate from any node of a site is valid for all of them.
 /// A machine's CA is in its `DockerProxySettings`.
 package struct RegistryAuthority: Sendable {
-    /// A registry can have any name or address. Clients limit their trust by where they install the CA.
+    /// A site's registries can have any name or address. Clients limit their trust by where they install the CA.
     private static let constraints = ["0.0.0.0/0", "::/0"].compactMap(NameConstraint.init)
 
     private let authority: CertificateAuthority
@@ -25,7 +25,7 @@ package struct RegistryAuthority: Sendable {
         self.init(pem: settings.authorityCertificate + settings.authorityKey)
     }
 
-    private init?(pem text: String) {
+    init?(pem text: String) {
         guard let key = try? PrivateKey(pem: text), let authority = Self.parse(text, key: key),
             let serverKey = try? PrivateKey()
         else { return nil }
@@ -37,12 +37,8 @@ package struct RegistryAuthority: Sendable {
     static func install(in directory: TLSDirectory, secret: ClusterSecret) throws {
         let key = try PrivateKey(seed: secret.keyedHash("edgenode registry CA v1", [], count: 32))
         let text = (try? TextFile(directory.registryAuthorityFile).text) ?? ""
-        let current = try parse(text, key: key) ?? create(key: key)
+        let current = try parse(text, key: key) ?? CertificateAuthority(key: key, permitting: constraints)
         try directory.write(current.certificate.pem + key.pem, to: directory.registryAuthorityFile)
-    }
-
-    static func create(key: PrivateKey) throws(CryptoError) -> CertificateAuthority {
-        try CertificateAuthority(key: key, permitting: constraints)
     }
 
     private static func parse(_ text: String, key: PrivateKey) -> CertificateAuthority? {

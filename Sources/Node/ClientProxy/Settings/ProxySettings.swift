@@ -17,6 +17,8 @@ package struct ProxySettings: Codable, Equatable, Sendable {
     package var nodeUser: UInt32
     /// The registries for which dockerd trusts the machine's CA, as they appear in image names.
     package var tunnels: [String] = []
+    /// Set if dockerd had to restart when the settings were written.
+    package var restart: Restart?
     /// The networks among dockerd's insecure registries.
     package var insecureNetworks: [String] = []
     /// The host names whose addresses are kept in /etc/hosts.
@@ -32,9 +34,10 @@ package struct ProxySettings: Codable, Equatable, Sendable {
         try? StateFile(path).read(ProxySettings.self)
     }
 
-    /// Returns the entry of `tunnels` for a server.
+    /// Returns the registry at a server, if dockerd trusts the machine's CA for it. Blocks.
     func tunnel(to origin: UpstreamOrigin) -> String? {
-        tunnels.first { UpstreamOrigin(authority: $0) == origin }
+        let added = restart.flatMap { $0.hasHappened ? $0.tunnels : nil } ?? []
+        return (tunnels + added).first { UpstreamOrigin(authority: $0) == origin }
     }
 }
 

@@ -1,3 +1,4 @@
+import ClientProxy
 import Glibc
 import Support
 
@@ -55,9 +56,7 @@ package struct MachineRoot: Sendable {
     }
 
     /// Returns a text that changes whenever the file is created or written again, such as a daemon's PID file.
-    package func stamp(of path: String) -> String {
-        status(of: path).map { "\($0.st_ino):\($0.st_mtim.tv_sec).\($0.st_mtim.tv_nsec)" } ?? "missing"
-    }
+    package func stamp(of path: String) -> String { ProxySettings.Restart.stamp(of: locate(path)) }
 
     /// Returns nil if the file does not exist.
     package func read(_ path: String, limit: Int = 1 << 20) throws(SettingsError) -> [UInt8]? {

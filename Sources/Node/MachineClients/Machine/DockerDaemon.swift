@@ -34,6 +34,8 @@ package struct DockerDaemon: Sendable {
 
         /// Whether a restart would leave all containers running.
         package var survivesRestart: Bool { running + paused == 0 || hasLiveRestore == true }
+        /// The first number of the version.
+        var release: Int? { Int(version.prefix { $0.isNumber }) }
         var mirrors: [String] { registryConfig?.mirrors ?? [] }
         var hasContainerdStore: Bool {
             (driverStatus ?? []).joined().contains { $0.hasPrefix("io.containerd.snapshotter") }

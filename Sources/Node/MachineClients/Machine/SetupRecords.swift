@@ -54,6 +54,7 @@ struct SetupRecords: Codable, Equatable, Sendable {
     var unverified: [MachineClient] = []
     /// The stamp of containerd's socket when its configuration was changed.
     var outdatedContainerd: String?
+    var dockerAuthority: DockerAuthority?
 
     init() {}
 

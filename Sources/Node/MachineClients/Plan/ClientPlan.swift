@@ -37,6 +37,8 @@ package struct ClientPlan {
     package var refusals: [Problem] = []
     /// Whether the running dockerd lacks a setting that it reads only at its start.
     package var needsDockerRestart = false
+    /// The CA of dockerd's tunnels, if it has any.
+    var dockerAuthority: DockerAuthority?
     /// The file of containerd in which the plan sets `config_path`.
     package var containerdConfigFile: String?
 

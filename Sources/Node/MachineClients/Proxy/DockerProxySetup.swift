@@ -1,6 +1,7 @@
 import AutoTLS
 import Certificates
 import ClientProxy
+import NodeEnvironment
 import OCI
 import Support
 import Upstream
@@ -9,7 +10,6 @@ import Upstream
 struct DockerProxySetup {
     static let dropIn = "/etc/systemd/system/docker.service.d/zz-edgenode-clients.conf"
     static let environmentFile = ProxySettings.directory + "/docker.env"
-    private static let authorityDirectory = ProxySettings.directory + "/ca"
     private static let authorityName = "edgenode.crt"
     /// The system's CAs on Debian and on RHEL.
     private static let systemAuthorities = [
@@ -19,8 +19,10 @@ struct DockerProxySetup {
     private let machine: Machine
     private let docker: DockerDaemon
     private let environment: DockerEnvironment
-    /// The registries that docker pulls from the node through the proxy.
+    private let trust: DockerTrust
+    /// The registries that docker pulls from the node through the proxy, at the latest after `restart`.
     private(set) var tunnels: [RegistryHost] = []
+    private(set) var restart: ProxySettings.Restart?
     private(set) var secrets: ProxySecrets
 
     /// Blocks.
@@ -31,6 +33,7 @@ struct DockerProxySetup {
         }
         self.machine = machine
         self.docker = docker
+        trust = DockerTrust(docker, on: machine)
         let variables = try ServiceEnvironment.read(
             of: "docker.service", on: machine, ignoring: Self.environmentFile)
         environment = DockerEnvironment(variables: variables, settings: docker.settings)
@@ -71,11 +74,11 @@ struct DockerProxySetup {
         }
         let noProxy = environment.newNoProxy(insecureRegistries: insecureRegistries)
         tunnels = try chooseTunnels(noProxy: noProxy, plan: &plan)
-        let nodeSettings = try addNodeSettings(to: &plan)
-        secrets.tunnelSecret = nodeSettings.secret
-        addAuthority(nodeSettings.authority, to: &plan)
+        let hasNewKey = try addNodeSettings(to: &plan)
+        restart = trust.restart(for: tunnels.map(\.text), hasNewKey: hasNewKey)
+        noteRestart(in: &plan)
         addVariables(noProxy: noProxy, to: &plan)
-        plan.needsDockerRestart = docker.isRunning && !isUsedByDaemon
+        plan.needsDockerRestart = docker.isRunning && !isUsedByDaemon || restart != nil
     }
 
     /// Whether the running dockerd sends the tunneled registries to the proxy's port, as it also does after the client script.
@@ -119,27 +122,40 @@ struct DockerProxySetup {
     // MARK: the node's settings
 
     /// Gives the node the machine's CA, and what it needs to reach the registries as docker would.
-    private func addNodeSettings(to plan: inout ClientPlan) throws(SettingsError) -> (
-        secret: String, authority: String
-    ) {
+    /// - Returns: whether the CA has a new key.
+    private mutating func addNodeSettings(to plan: inout ClientPlan) throws(SettingsError) -> Bool {
         let path = DockerProxySettings.path(in: machine.dataDirectory)
         let saved = Self.readNodeSettings(at: path)
+        let hosts = tunnels.compactMap { UpstreamOrigin(authority: $0.text).flatMap { HostName($0.host) } }
+        let mayRestart = machine.task == .configure && docker.info?.survivesRestart == true
         var settings: DockerProxySettings
-        do { settings = try saved ?? DockerProxySettings() } catch {
+        do {
+            (plan.dockerAuthority, settings) = try DockerAuthority.next(
+                after: machine.records.dockerAuthority, saved: saved, for: hosts, on: LocalMachine.identity(),
+                needsInheritedKey: trust.hasLoadedDirectory && !mayRestart)
+        } catch {
             throw SettingsError(path, "cannot be created: \(error)")
         }
         // The node's connections take the same way as docker's, and it never learns the password of docker's proxy.
         settings.earlierProxy = ProxySettings.dockerProxyURL
         settings.registryAuthorities = try registryAuthorities()
-        if settings != saved {
-            plan.commands.append(
-                PlannedCommand("write \(path)", .beforeFiles) { [settings] machine in
-                    try NodeFile.write(JSONCoding.encode(settings), to: path, in: machine.dataDirectory)
-                })
-        }
-        return (
-            settings.secret, Certificate.all(pem: settings.authorityCertificate).prefix(1).map(\.pem).joined()
-        )
+        secrets.tunnelSecret = settings.secret
+        let files = authorityFiles
+        for file in files { plan.edit(file, .whole(settings.authorityCertificate), for: .docker) }
+        guard settings != saved else { return false }
+        // A new key comes with a new secret, which the proxy gets first and the node last. In between, and after a
+        // failure, the node refuses the tunnels and docker reaches the registries directly.
+        let hasNewKey = settings.authorityKey != saved?.authorityKey
+        plan.commands.append(
+            PlannedCommand("write \(path)", hasNewKey ? .afterFiles : .beforeFiles) { [settings] machine in
+                for file in files where hasNewKey {
+                    guard try machine.root.read(file) == Array(settings.authorityCertificate.utf8) else {
+                        throw SettingsError(file, "does not have the new CA")
+                    }
+                }
+                try NodeFile.write(JSONCoding.encode(settings), to: path, in: machine.dataDirectory)
+            })
+        return hasNewKey
     }
 
     /// The node's user can write this file, so it counts only if the values that root passes on are well-formed.
@@ -147,8 +163,7 @@ struct DockerProxySetup {
         guard let bytes = try? MachineRoot.readRegularFile(path, named: path, limit: 16 << 20),
             let settings = try? JSONCoding.decode(DockerProxySettings.self, from: bytes),
             (32...128).contains(settings.secret.utf8.count),
-            settings.secret.utf8.allSatisfy(ASCII.isAlphanumeric),
-            !Certificate.all(pem: settings.authorityCertificate).isEmpty
+            settings.secret.utf8.allSatisfy(ASCII.isAlphanumeric)
         else { return nil }
         return settings
     }
@@ -175,21 +190,31 @@ struct DockerProxySetup {
 
     // MARK: dockerd's settings
 
-    /// dockerd reads a registry's directory for each pull, so a new CA needs no restart. Its builder knows only the directories
-    /// that existed at its start, and finds the CA for later registries through `SSL_CERT_DIR`.
-    private func addAuthority(_ pem: String, to plan: inout ClientPlan) {
-        let directories = [Self.authorityDirectory] + tunnels.map { "\(MachineClient.dockerHosts)/\($0)" }
-        for directory in directories {
-            plan.edit("\(directory)/\(Self.authorityName)", .whole(pem), for: .docker)
+    /// The files from which dockerd reads the CA. It may read those of `SSL_CERT_DIR` long after its start.
+    private var authorityFiles: [String] {
+        let system = trust.needsDirectory || trust.hasLoadedDirectory ? [DockerTrust.directory] : []
+        return (system + tunnels.map { "\(MachineClient.dockerHosts)/\($0)" }).map {
+            "\($0)/\(Self.authorityName)"
+        }
+    }
+
+    private func noteRestart(in plan: inout ClientPlan) {
+        guard let restart else { return }
+        if !restart.tunnels.isEmpty {
+            plan.notes.append(
+                "docker pulls \(restart.tunnels.joined(separator: ", ")) without the node until dockerd restarts"
+            )
+        }
+        if restart.endsTrust {
+            plan.notes.append("dockerd trusts the machine's previous CA until it restarts")
         }
     }
 
     private func addVariables(noProxy: String, to plan: inout ClientPlan) {
-        let variables = [
-            "HTTPS_PROXY": ProxySettings.dockerProxyURL,
-            "NO_PROXY": noProxy,
-            "SSL_CERT_DIR": environment.newCertificateDirectories(adding: Self.authorityDirectory),
-        ]
+        var variables = ["HTTPS_PROXY": ProxySettings.dockerProxyURL, "NO_PROXY": noProxy]
+        if trust.needsDirectory {
+            variables["SSL_CERT_DIR"] = environment.newCertificateDirectories(adding: DockerTrust.directory)
+        }
         plan.edit(Self.environmentFile, .whole(ServiceEnvironment.file(with: variables)), for: .docker)
         let unit = """
             # Written by `edgenode clients configure`. To remove it, run: edgenode clients restore

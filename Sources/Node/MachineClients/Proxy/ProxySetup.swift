@@ -62,7 +62,8 @@ struct ProxySetup {
         guard machine.root.isLive else { return noteMissingProxy(in: &plan) }
         var proxy = try DockerProxySetup(docker, on: machine)
         try proxy.add(to: &plan)
-        settings.tunnels = proxy.tunnels.map(\.text)
+        settings.tunnels = proxy.tunnels.map(\.text).filter { proxy.restart?.tunnels.contains($0) != true }
+        settings.restart = proxy.restart
         settings.insecureNetworks = proxy.insecureNetworks
         settings.offlineHosts = offlineHosts(
             of: docker.usesHostsFiles ? machine.facts.registries : proxy.tunnels)

@@ -21,6 +21,7 @@ struct SetupRun {
         report.notes += plan.notes
         report.problems += plan.refusals
         noteInput()
+        if let authority = plan.dockerAuthority { machine.records.dockerAuthority = authority }
         var changes = FileChanges(plan, on: machine)
         if let path = plan.containerdConfigFile, changes.includes(anyOf: [path]), machine.root.isLive,
             machine.root.exists(ContainerdSetup.socket)

@@ -1,3 +1,4 @@
+import AutoTLS
 import Glibc
 import Gossip
 import Logging
@@ -68,6 +69,7 @@ package struct IdentityFiles: Sendable {
     func loadOrCreateKey() throws -> NodeKey {
         try locked {
             let state = read()
+            if state.keyBytes == nil, !exists(folder.key) { try? removeDockerAuthority() }
             let key = try recoveredKey(state) ?? NodeKeyFile.loadOrCreate(at: folder.key)
             if state.keyBytes == nil { synchronize() }
             return key
@@ -202,6 +204,9 @@ package struct IdentityFiles: Sendable {
         if exists(path) { try FileManager.default.removeItem(atPath: path) }
     }
 
+    /// The CA of dockerd's tunnels belongs to the node's key. `edgenode clients update` makes a new one.
+    private func removeDockerAuthority() throws { try remove(DockerProxySettings.path(in: folder.path)) }
+
     private func installDowngradeGuard() throws {
         let file = StateFile(site.enrollment)
         guard (try? file.read()) != ClientEnrollment.downgradeGuard else { return }
@@ -239,6 +244,8 @@ package struct IdentityFiles: Sendable {
 
     private func installEnrolledKey(_ state: State) throws {
         if let key = state.enrolledKey {
+            // A damaged file gets the same key back.
+            if state.key.bytes != nil || state.usedPendingKey != nil { try removeDockerAuthority() }
             // A client node must not keep a key with which it could speak for another node.
             if let previous = state.key.bytes, !isClientNode {
                 try StateFile(site.previousKey).write(previous)
