@@ -52,17 +52,39 @@ final class PinResolver: Sendable {
             return PinnedContent(patterns: patterns, reached: [], originals: environment.originals)
         }
         let pinned = try await index.readers.read { connection in
-            var pinned: [ReferenceName: Reference] = [:]
-            for pattern in pins {
-                for reference in try connection.references(prefix: pattern.prefix)
-                where pattern.matches(reference.name.text) {
-                    pinned[reference.name] = reference
-                }
+            let withheld = try Self.withheldPrefixes(connection).flatMap {
+                try Self.references(matching: pins, below: $0, connection)
             }
-            return pinned.values.sorted { $0.name.text < $1.name.text }
+            return (served: try Self.references(matching: pins, below: "", connection), withheld: withheld)
         }
-        return PinnedContent(
-            patterns: patterns, reached: try await reach(pinned), originals: environment.originals)
+        let reached = try await reach(pinned.served + pinned.withheld).union(pinned.withheld.map(\.digest))
+        return PinnedContent(patterns: patterns, reached: reached, originals: environment.originals)
+    }
+
+    /// Returns the references whose names match after a prefix, with the rest as their names.
+    private static func references(
+        matching pins: [TextPattern], below prefix: String, _ connection: SQLiteConnection
+    ) throws -> [Reference] {
+        var pinned: [ReferenceName: Reference] = [:]
+        for pattern in pins {
+            for var reference in try connection.references(prefix: prefix + pattern.prefix) {
+                if !prefix.isEmpty, let name = WithheldName(reference.name) { reference.name = name.original }
+                if pattern.matches(reference.name.text) { pinned[reference.name] = reference }
+            }
+        }
+        return pinned.values.sorted { $0.name.text < $1.name.text }
+    }
+
+    /// Returns the prefix of each owner that has withheld references.
+    private static func withheldPrefixes(_ connection: SQLiteConnection) throws -> [String] {
+        var prefixes: [String] = []
+        var start = WithheldName.prefix
+        while let name = try connection.firstReference(from: start).flatMap({ WithheldName($0.name) }) {
+            prefixes.append(WithheldName.prefix(of: name.owner))
+            // The character after the slash sorts behind all names of this owner.
+            start = "\(WithheldName.prefix)\(name.owner)0"
+        }
+        return prefixes
     }
 }
 

@@ -2,6 +2,7 @@ import FleetModel
 import FleetSiteJoin
 import FoundationEssentials
 import MachineClients
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
@@ -33,6 +34,7 @@ struct ClientJoin {
         let (before, file) = try command.options.load()
         let data = DataDirectory(before.node.dataDirectory)
         if isDryRun { try data.becomeOwner() } else { try data.enter() }
+        if !isDryRun { try StoreHandover(before).recordOwner() }
         let running = data.isInUse ? try RunFile.read(from: data.runFile) : nil
 
         var options = ClientEnroller.Options()

@@ -1,6 +1,7 @@
 import Gossip
 import NodeCluster
 import NodeConfig
+import NodeEnvironment
 import Support
 
 /// `edgenode join` with a cluster token.
@@ -30,7 +31,10 @@ struct ClusterJoin {
         let isMember = (command.ifMissing || command.start) && saved?.root == token.root
         let invitation = (isMember ? saved?.certificate.invitation : nil) ?? token.invitation
         if command.start { try confirmSharing(invitation.roles.contains(.private), asks: saved == nil) }
-        if !isMember { try location.admission.join(token) }
+        if !isMember {
+            try StoreHandover(location.configuration).recordOwner()
+            try location.admission.join(token)
+        }
         var output = Output(changed: !isMember, cluster: "\(ClusterID(root: token.root))")
         let joined = "joined the cluster \(output.cluster), zone \(invitation.zone)"
         let stays = "this node is already in the cluster \(output.cluster)"

@@ -48,6 +48,7 @@ struct LeaveCommand: AsyncParsableCommand {
 
         if try SystemService.stop(for: file) { say("stopped and disabled edgenode.service") }
         try data.enter()
+        try StoreHandover(configuration).recordOwner()
         try IdentityFiles(data).removeClientEnrollment()
         // A node with a store but no key would warn that its key was lost.
         _ = try? data.loadOrCreateKey()

@@ -35,6 +35,7 @@ struct SetupJoin {
         let cluster = try ClusterCommandContext(options)
         let data = DataDirectory(parsed.configuration.node.dataDirectory)
         let wasRunning = data.isInUse
+        try StoreHandover(parsed.configuration).recordOwner()
         let joinedWith = try NodeInvitations.read(in: data).joinedWith
         if joinedWith == nil { try checkIsUnused(cluster, setup) }
         // After a node has joined, `setup --add-node` tags its tokens with the node's key.

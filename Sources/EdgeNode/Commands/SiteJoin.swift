@@ -2,6 +2,7 @@ import Certificates
 import FleetModel
 import FleetSiteJoin
 import FoundationEssentials
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
@@ -34,6 +35,7 @@ struct SiteJoin {
         var before = loaded
         let data = DataDirectory(before.node.dataDirectory)
         try data.enter()
+        try StoreHandover(before).recordOwner()
         let running = data.isInUse ? try RunFile.read(from: data.runFile) : nil
         let previousAuthority = before.tlsDirectory.authority
         // An interrupted join may not have written the head office's CA. A lasting failure is reported below.

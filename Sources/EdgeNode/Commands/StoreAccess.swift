@@ -99,6 +99,8 @@ enum StoreAccess {
         }
         store.keepPinnedImagesWhole()
         do {
+            // A restore brings the content's identity with it.
+            if files == nil { try await StoreHandover(configuration).perform(in: store, logger: logger) }
             let audit: any AuditLog = auditFile ?? NoAuditLog()
             let coordinator = FetchCoordinator(
                 store: store, metrics: Metrics().content, audit: audit, logger: logger)

@@ -80,7 +80,15 @@ final class NodeComponents: Sendable {
             version: Version.text)
         // Opening the store waits for the disk, so the other components are created concurrently.
         let opening = Task { [settings = configuration.storeConfiguration, logger = output.logger("store")] in
-            try await ChunkStore.open(settings, logger: logger, progress: progress)
+            let store = try await ChunkStore.open(settings, logger: logger, progress: progress)
+            do {
+                try await StateFile.onThread { StoreHandover(configuration) }.perform(
+                    in: store, logger: logger)
+            } catch {
+                await store.close()
+                throw error
+            }
+            return store
         }
         let sites = await InventoryStore(directory: folder.fleet, logger: output.logger("fleet"))
         let clients: ServingClients

@@ -68,6 +68,7 @@ struct ConfigurationSource: Sendable {
             reader = ConfigurationReader(document, environment: overrides, permitted: permitted)
             configuration = NodeConfiguration(reader, environment: environment)
             configuration.siteConflicts = layer.conflicts
+            configuration.contentOpenedBySite = layer.content
         }
         if source.site.isClientNode {
             let layer = ClientLayer(source.site.client, over: configuration) {

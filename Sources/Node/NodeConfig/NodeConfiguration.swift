@@ -46,6 +46,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     package private(set) var mode = NodeMode()
     /// Warns of the explicit settings that replace those of the site, or that have no effect there.
     package var siteConflicts: [Problem] = []
+    /// The patterns of the private content that an enrolled node gives to its site's network.
+    package var contentOpenedBySite: [String] = []
 
     /// Nil unless the node has a valid enrollment. It contains secrets.
     package var enrollment: SiteEnrollment? {
@@ -207,6 +209,7 @@ extension NodeConfiguration {
         report.needRestart += tlsReport.needRestart
         next.inherited = inherited
         next.siteConflicts = siteConflicts
+        next.contentOpenedBySite = contentOpenedBySite
         next.distributed = distributed
         next.source = source
         // Only a restart or a valid enrollment ends the precautions for a corrupt one.

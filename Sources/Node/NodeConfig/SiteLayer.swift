@@ -25,7 +25,7 @@ struct SiteLayer {
     private var secretFile: String?
     private var members: [Member] = []
     /// The content that clients in private networks get without a login.
-    private var content: [String] = []
+    private(set) var content: [String] = []
     /// The sources that the rule for those clients must not open.
     private var sources: OwnSources?
 

@@ -63,9 +63,10 @@ package struct RepositoryLinks: Sendable {
 
     /// Returns a link that the caller may use once the registry it pulls from confirms that it has the
     /// digest. That confirmation does not cover another registry's private content, which the caller must be
-    /// able to read itself.
+    /// able to read itself. Withheld content counts only in its own repository.
     package func confirmable(_ digest: Digest, for admitted: AdmittedRequest) async throws -> ReadableLink? {
-        let candidates = try await links(to: digest)
+        let references = try await coordinator.store.references(to: digest)
+        let candidates = Self.links(among: references)
         let registry = admitted.repository.registry
         if let found = candidates.first(where: {
             $0.link.access == .public || $0.repository.registry == registry
@@ -74,7 +75,10 @@ package struct RepositoryLinks: Sendable {
         }
         for (repository, link) in candidates.prefix(Self.sourceLimit)
         where await mayRead(link, in: repository, admitted) { return ReadableLink(link, coordinator) }
-        return nil
+        let name = admitted.repository.referenceName(of: digest)
+        return references.first { WithheldName($0.name)?.original == name }.map {
+            ReadableLink($0, coordinator)
+        }
     }
 
     /// Returns the link through which a queued push may send its manifest or one of its blobs. Only content
@@ -103,7 +107,11 @@ package struct RepositoryLinks: Sendable {
             }
                 ?? []
         }
-        return try await coordinator.store.references(to: digest).compactMap { link in
+        return Self.links(among: try await coordinator.store.references(to: digest))
+    }
+
+    private static func links(among references: [Reference]) -> [(repository: Repository, link: Reference)] {
+        references.compactMap { link in
             guard let location = RepositoryKey(link.name.text), !location.isTag,
                 let repository = location.value
             else { return nil }

@@ -35,6 +35,8 @@ struct Projection: Sendable {
         for key in keys {
             let group = key.group
             if case .module = key {
+                // Without its table, the module may have been withheld from the readers of a new identity.
+                guard tables.modules(of: group) != nil || !state.exists(key) else { continue }
                 add(module: key, state)
             } else if let repository = repositories[group] ?? group.repository {
                 repositories[group] = repository

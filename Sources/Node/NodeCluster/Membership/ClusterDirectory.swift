@@ -8,8 +8,12 @@ import Support
 /// The cluster files in a node's data directory (docs/reference/clusters.md).
 package struct ClusterDirectory: Sendable {
     package let path: String
+    let data: DataDirectory
 
-    package init(_ folder: DataDirectory) { path = folder.path + "/cluster" }
+    package init(_ folder: DataDirectory) {
+        data = folder
+        path = folder.path + "/cluster"
+    }
 
     /// The root's private key. It exists on the node that created the cluster, until it is moved to a safe
     /// place, and on every member of a generated cluster.

@@ -2,6 +2,7 @@ import FleetModel
 import FoundationEssentials
 import Glibc
 import Gossip
+import NodeEnvironment
 import Support
 
 /// The logic of the commands that create a cluster, invite nodes and join, without terminal I/O.
@@ -35,6 +36,12 @@ package struct ClusterEnrollment: Sendable {
         let token = try invitation(
             root: root, first: root.id, secret: secret, seeds: [], zone: zone,
             roles: roles.union(.trustedInZone), valid: 3600)
+        do {
+            try StoreOwnerRecord.noteCreation(ofCluster: "\(ClusterID(root: root.id))", in: folder.data)
+        } catch {
+            unlink(folder.rootKey)
+            throw CommandFailure(.cannotCreate, "\(error)")
+        }
         try accept(token)
         return ClusterID(root: root.id)
     }

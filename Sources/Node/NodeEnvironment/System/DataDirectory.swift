@@ -13,6 +13,8 @@ package struct DataDirectory: Sendable {
     package init(_ path: String) { self.path = path }
 
     package var store: String { path + "/store" }
+    /// The identity to which the store's private content belongs.
+    package var storeOwner: String { path + "/store-owner.json" }
     package var key: String { path + "/node.key" }
     /// Clones of git repositories, which can be fetched again.
     package var repositories: String { path + "/git" }

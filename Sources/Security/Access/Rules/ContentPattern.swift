@@ -58,7 +58,7 @@ public struct ContentPattern: Hashable, Sendable, CustomStringConvertible {
     /// Whether it matches all images, all modules, or both.
     var isBlanket: Bool { ["*", "oci", "oci/", "oci/*", "go", "go/", "go/*"].contains(text) }
 
-    func matches(_ resource: AccessResource) -> Bool {
+    package func matches(_ resource: AccessResource) -> Bool {
         switch (form, resource) {
         case (.everything, _): true
         case (.modules(let pattern), .module(let path)): pattern?.matches(path.text) ?? true
