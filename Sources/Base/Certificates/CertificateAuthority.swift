@@ -64,9 +64,12 @@ package struct CertificateAuthority: Sendable {
         (try? issue(to: key.publicKey, for: [host]).verify(roots: [certificate], at: nil)) != nil
     }
 
-    /// - Parameter end: seconds since 1970.
+    /// - Parameters:
+    ///   - end: seconds since 1970.
+    ///   - attachment: see `Certificate.attachment`.
     package func issue(
-        to server: PublicKey, for hosts: [HostName], until end: Int = never, subject: String = defaultSubject
+        to server: PublicKey, for hosts: [HostName], until end: Int = never, subject: String = defaultSubject,
+        attachment: [UInt8]? = nil
     ) throws(CryptoError)
         -> Certificate
     {
@@ -81,13 +84,13 @@ package struct CertificateAuthority: Sendable {
         ]
         return try Self.sign(
             server, as: subject, until: end, extensions, by: key,
-            issuer: certificate)
+            issuer: certificate, attachment: attachment)
     }
 
     private static func sign(
         _ subject: PublicKey, as name: String, until end: Int, _ extensions: [(nid: Int32, value: String)],
         by key: PrivateKey,
-        issuer: Certificate?
+        issuer: Certificate?, attachment: [UInt8]? = nil
     ) throws(CryptoError) -> Certificate {
         guard let handle = X509_new() else { throw CryptoError("out of memory") }
         let certificate = Certificate(handle)
@@ -111,6 +114,7 @@ package struct CertificateAuthority: Sendable {
             defer { X509_EXTENSION_free(item) }
             guard X509_add_ext(handle, item, -1) == 1 else { throw CryptoError("out of memory") }
         }
+        if let attachment { try certificate.attach(attachment) }
         guard X509_sign(handle, key.handle, EVP_sha256()) > 0 else {
             throw CryptoError("failed to sign a certificate")
         }

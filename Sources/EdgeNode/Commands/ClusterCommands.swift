@@ -15,7 +15,7 @@ struct ClusterCommand: AsyncParsableCommand {
             ClusterInitCommand.self, ClusterInviteCommand.self, ClusterRevokeCommand.self,
             ClusterTrustCommand.self, ClusterGrantCommand.self, ClusterWithdrawCommand.self,
             ClusterMembersCommand.self,
-            ClusterRotateCommand.self, ClusterLeaveCommand.self,
+            ClusterRotateCommand.self, ClusterSecureClientsCommand.self, ClusterLeaveCommand.self,
         ])
 
 }
@@ -204,6 +204,7 @@ struct ClusterRevokeCommand: AsyncParsableCommand {
               edgenode cluster revoke edgenode-ed25519:...
               edgenode cluster revoke 0123456789abcdef0123456789abcdef
               edgenode cluster revoke edgenode-join-v1:...
+              edgenode cluster revoke --stolen edge2
               edgenode cluster revoke --renew
             """)
 
@@ -218,6 +219,11 @@ struct ClusterRevokeCommand: AsyncParsableCommand {
             "Re-sign the revocation list without changing it, so that it does not exceed cluster.revocation_max_age."
     )
     var renew = false
+    @Flag(
+        help:
+            "Also end the client tokens and logins that the member has signed. Those client nodes must join again."
+    )
+    var stolen = false
     @OptionGroup var options: ConfigurationOptions
 
     func run() async throws {
@@ -236,20 +242,18 @@ struct ClusterRevokeCommand: AsyncParsableCommand {
             case .invitation(let found): serial = found
             }
         }
-        let list = try location.admission.revoke(serial: serial, node: node)
-        Terminal.show(
-            "saved revocation list version \(list.number): \(pluralize(list.serials.count, "invitation")), \(pluralize(list.keys.count, "key"))"
-        )
-        let isApplied: Bool
-        do {
-            isApplied = try await running?.call(AdminProtocol.applyRevocations, .init()) ?? false
-        } catch is NodeClient.Unreachable {
-            isApplied = false
+        guard !stolen || node != nil else {
+            throw CommandFailure(
+                .usage,
+                "--stolen needs a member; revoking a token already ends all access that was gained with it")
         }
-        Terminal.show(
-            isApplied
-                ? "the running node is sending the revocation list to its peers"
-                : "this node will send the revocation list to its peers when it starts")
+        let signer = stolen ? node.map(ClientSigner.revocationID) : nil
+        try await location.revoke(serials: [serial, signer].compactMap(\.self), node: node)
+        if stolen, try location.folder.acceptsLegacyClients() {
+            Terminal.printError(
+                "note: the stolen machine can still create client tokens with the cluster's secret, until you run: "
+                    + "sudo edgenode cluster secure-clients")
+        }
     }
 
     /// Returns the nodes that the running node has discovered or rejected. If none of them matches, returns the client
@@ -277,4 +281,25 @@ struct ClusterMembersCommand: AsyncParsableCommand {
     @OptionGroup var options: ConfigurationOptions
 
     func run() async throws { try await PeersCommand.show(options, json: false) }
+}
+
+extension ClusterCommandContext {
+    /// Saves a new revocation list, and hands it to the running node.
+    func revoke(serials: [InvitationSerial], node: NodeID?) async throws {
+        let running = try configuration.nodeIfRunning()
+        let list = try admission.revoke(serials: serials, node: node)
+        Terminal.show(
+            "saved revocation list version \(list.number): \(pluralize(list.serials.count, "invitation")), \(pluralize(list.keys.count, "key"))"
+        )
+        let isApplied: Bool
+        do {
+            isApplied = try await running?.call(AdminProtocol.applyRevocations, .init()) ?? false
+        } catch is NodeClient.Unreachable {
+            isApplied = false
+        }
+        Terminal.show(
+            isApplied
+                ? "the running node is sending the revocation list to its peers"
+                : "this node will send the revocation list to its peers when it starts")
+    }
 }

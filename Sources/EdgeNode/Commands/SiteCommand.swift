@@ -21,9 +21,12 @@ struct SiteCommand: AsyncParsableCommand {
         subcommands: [
             Add.self, List.self, Show.self, Update.self, SiteConfigCommand.self, Token.self, Revoke.self,
             Replace.self, Remove.self,
-            Adopt.self,
+            Adopt.self, SiteSecureClientsCommand.self,
             SiteDoctorCommand.self, SiteLogsCommand.self, SiteAlarmsCommand.self,
         ], defaultSubcommand: List.self)
+
+    private static let stolenHelp: ArgumentHelp =
+        "Also end the logins that the node has signed. Those client nodes must join again."
 
     struct SettingOptions: ParsableArguments {
         @Option(
@@ -241,11 +244,14 @@ struct SiteCommand: AsyncParsableCommand {
 
         @Argument(help: "The site's name.") var name: String
         @Option(help: "The name or key of the only node to replace.") var node: String?
+        @Flag(help: stolenHelp) var stolen = false
         @OptionGroup var token: TokenOptions
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            try await options.send(token.applied(to: SiteChange(.replace, name)), node: node)
+            let change = try token.applied(to: SiteChange(.replace, name))
+            if stolen { try await options.revokeSigners(of: change, node: node) }
+            try await options.send(change, node: node)
         }
     }
 
@@ -260,12 +266,21 @@ struct SiteCommand: AsyncParsableCommand {
                 "Take --node for a client node, even if it has never reported or has the name of a site's node."
         )
         var client = false
+        @Flag(help: stolenHelp) var stolen = false
         @Flag(help: "Succeed if the site or node is already absent.") var ifExists = false
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
             var change = SiteChange(client ? .removeClient : .remove, name)
             change.ifExists = ifExists
+            guard !stolen || node != nil && !client else {
+                throw CommandFailure(.usage, "--stolen needs --node with one of the site's nodes")
+            }
+            if stolen {
+                try await options.revokeSigners(of: change, node: node)
+                // The node may have been removed before the theft was noticed.
+                change.ifExists = true
+            }
             try await options.send(change, node: node)
         }
     }
@@ -295,7 +310,17 @@ struct SiteCommand: AsyncParsableCommand {
 }
 
 extension FleetOptions {
-    fileprivate func send(_ change: SiteChange, node: String? = nil) async throws {
+    /// Ends the logins that the nodes of a removal or replacement have signed.
+    fileprivate func revokeSigners(of removal: SiteChange, node: String?) async throws {
+        var change = SiteChange(.revokeSigner, removal.name)
+        change.ifExists = removal.ifExists
+        change.node = node
+        let reply = try await location.client().call(SiteRoutes.change, change)
+        for note in reply.notes ?? [] { Terminal.printError("note: \(note)") }
+        if !json { SiteText.outcome(of: change, reply).forEach(Terminal.show) }
+    }
+
+    func send(_ change: SiteChange, node: String? = nil) async throws {
         var change = change
         change.node = node
         do {

@@ -1,3 +1,4 @@
+import FleetHeadOffice
 import FleetModel
 import FoundationEssentials
 import Glibc
@@ -47,6 +48,7 @@ struct Doctor: Sendable {
         var findings = machine.disk() + keyFindings
         findings += machine.clock(served: served) + machine.git()
         findings += ClusterChecks(configuration: saved, key: key).papers() + SiteChecks(saved).local
+        findings += LegacyClientChecks.findings(saved)
         let dropIns = file.flatMap { ConfigurationFile.dropInDirectory(of: $0) }
         let isSetUp = dropIns.map { access("\($0)/setup.toml", F_OK) == 0 } ?? false
         findings += AccessChecks.findings(configuration, isSetUp: isSetUp)
@@ -104,6 +106,9 @@ struct Doctor: Sendable {
         if status.notReadyBecause == nil {
             findings.append(.good("node", "version \(status.version) is running as process \(process)"))
         }
+        let sites = (try? await client.call(SiteRoutes.list, nil))?.sites ?? []
+        findings += LegacyClientChecks.findings(
+            ofSites: sites.filter { $0.acceptsLegacyClients == true }.map(\.name))
         // The other upstreams are probed directly.
         for upstream in status.upstreams where !upstream.isHealthy {
             if upstream.isGitServer {

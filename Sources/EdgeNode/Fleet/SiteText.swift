@@ -57,6 +57,16 @@ enum SiteText {
         case .set where !changed: return details(reply)
         case .set: return ["changed site \(change.name)"] + details(reply) + authorityChange(change, reply)
         case .clientToken: return joiningClients(reply)
+        case .secureClients:
+            guard let sites = reply.securedSites, !sites.isEmpty else { return [] }
+            return [
+                "secured \(abridged(sites, to: 20))",
+                "Each node refuses the client credentials of release 0.6.0 as soon as it has heard from the head office.",
+            ]
+        case .revokeSigner:
+            let signer = change.node ?? "the nodes of \(change.name)"
+            return changed
+                ? ["ended the client logins signed by \(signer); those machines must join again"] : []
         case .remove where !changed, .removeClient where !changed:
             return ["\(change.node ?? change.name) is not in the site list"]
         case .remove where reply.removedClientNodes != nil, .removeClient:

@@ -173,7 +173,7 @@ final class NodeComponents: Sendable {
                 audit: audit, logger: output.logger("policy")), bucket: bucket, bucketCache: bucketCache,
             sites: sites, settings: settings, siteNodes: siteNodes,
             clientAuthority: ClientNodeAuthority(
-                key: key.id, cluster: cluster, logger: output.logger("clients")),
+                key: key, cluster: cluster, logger: output.logger("clients")),
             completer: ImageCompleter(
                 store: store, platform: .ofThisMachine, path: folder.pendingCompletions,
                 logger: output.logger("registry")), survey: survey)

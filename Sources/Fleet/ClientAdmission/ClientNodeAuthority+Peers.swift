@@ -3,38 +3,66 @@ import Glibc
 import Gossip
 import Support
 
-/// The work for which a member needs its peers: their addresses for profiles and tokens, and their client nodes.
+/// The work for which a member needs its peers: their vouchers and addresses, and their client nodes.
 extension ClientNodeAuthority {
-    /// Keeps the peers' addresses current from the first profile on, until the task is cancelled.
+    /// Asks each new or restarted neighbor, until the task is cancelled. It does not wait for a client node, because one
+    /// that is away needs the vouchers of the members that are gone when it returns.
     func followPeers() async {
-        guard cluster != nil, (try? await isInUse.wait { $0 }) != nil else { return }
+        guard cluster != nil else { return }
         await PeriodicTask.run(every: .seconds(1)) { await askPeers() }
     }
 
     /// Brings the members and their addresses up to date, which takes a few seconds if a peer hangs.
-    func updateMembers() async {
+    func updateMembers(inAllZones: Bool = false) async {
+        if !isInUse.value { isInUse.update { $0 = true } }
         await refresh()
-        await askPeers()
+        await askPeers(inAllZones: inAllZones)
     }
 
-    private func askPeers() async {
+    private func askPeers(inAllZones: Bool = false) async {
         guard let cluster, let standing = try? standing() else { return }
-        let keys = Set(standing.members.map(\.key))
-        let peers = cluster.gossip.members.filter { $0.state == .alive && keys.contains("\($0.node)") }.map {
+        let neighbors = Set(standing.members.compactMap { try? NodeID(parsing: $0.key) })
+        let keys = inAllZones ? neighbors.union(standing.roster.members.map(\.value.node)) : neighbors
+        let peers = cluster.gossip.members.filter { $0.state == .alive && keys.contains($0.node) }.map {
             MemberAddresses.Sighting(key: $0.node, incarnation: $0.incarnation, endpoint: $0.endpoint)
         }
-        let due = state.withLock { $0.peers.due(among: peers, at: .now) }
+        let due = state.withLock { $0.peers.due(among: peers, needsAddresses: isInUse.value, at: .now) }
         guard !due.isEmpty else { return }
-        let replies = try? await due.concurrentMap(atOnce: 16) { [network = cluster.network] peer in
-            (peer, await PeerClientQuery.ask(peer.key, over: network))
+        let replies =
+            (try? await due.concurrentMap(atOnce: 16) { [network = cluster.network] peer in
+                (
+                    peer,
+                    await PeerClientQuery.ask(
+                        peer.key, voucher: standing.voucher(for: peer.key), over: network)
+                )
+            }) ?? []
+        let ledgers = replies.compactMap { _, reply in reply?.ledger?.tag == standing.roster.tag ? reply : nil
+        }
+        if !ledgers.isEmpty {
+            await refresh(vouchers: ledgers.map(\.vouchers), signers: ledgers.flatMap(\.signers))
         }
         let hasChanged = state.withLock { state in
             let before = state.peers.addresses
-            for (peer, reply) in replies ?? [] { state.peers.record(reply, from: peer, at: .now) }
-            state.peers.keep(only: keys.union(standing.removedMembers.map(\.key)))
+            for (peer, reply) in replies { state.peers.record(reply, from: peer, at: .now) }
+            state.peers.keep(only: Set((standing.members + standing.removedMembers).map(\.key)))
             return state.peers.addresses != before
         }
         if hasChanged { changes.update { $0 += 1 } }
+    }
+
+    /// Keeps a peer's voucher for this node, and adds this node's voucher and ledger to the reply.
+    func exchange(_ offered: Voucher, in reply: inout PeerClientQuery.Reply) async {
+        reply.canVouch = true
+        // The peer may have joined a moment ago.
+        if (try? standing())?.voucher(for: offered.issuer) == nil { await refresh() }
+        guard let standing = try? standing(), offered.subject.node == key.id,
+            offered.isSigned(for: standing.roster.tag), let voucher = standing.voucher(for: offered.issuer)
+        else { return }
+        if state.withLock({ $0.ledger?.vouchers.contains(WireText(offered)) }) != true {
+            await refresh(vouchers: [[offered]])
+        }
+        reply.voucher = WireText(voucher)
+        reply.ledger = state.withLock { $0.ledger }
     }
 
     /// Creates a token of this node's cluster.
@@ -43,12 +71,13 @@ extension ClientNodeAuthority {
     ///   - addresses: the addresses for the token, or none for those of this node and its zone's other members.
     /// - Throws: `CommandFailure` with the remedy.
     package func invite(lifetime: Int64, addresses: [String]) async throws -> (ClientToken, ClientGrant) {
-        await updateMembers()
+        // A machine may use the token in any zone, whose members then need this node's voucher.
+        await updateMembers(inAllZones: true)
         let standing: MemberStanding
         do { standing = try self.standing() } catch {
             throw CommandFailure(.configuration, error.description)
         }
-        guard !standing.isEnrolled else {
+        guard let certificate = standing.certificate else {
             throw CommandFailure(
                 .configuration, "this node is enrolled in a site; get a client token \(standing.tokenCommand)"
             )
@@ -64,7 +93,12 @@ extension ClientNodeAuthority {
         }
         let now = Int64(time(nil))
         let grant = ClientGrant(issued: now, expires: now + lifetime)
-        return (try standing.rules.current.token(grant, site: standing.site, addresses: chosen), grant)
+        let rules = standing.rules
+        let signed = ClientToken.Signed(
+            SignedGrant(grant, generation: rules.generation, by: rules.signer), tag: rules.signer.tag,
+            root: standing.roster.root?.value, known: [MemberKey(certificate)])
+        let legacy = try rules.legacy.first?.tokenPart(for: grant)
+        return (ClientToken(site: standing.site, addresses: chosen, signed: signed, legacy: legacy), grant)
     }
 
     /// Returns the client nodes with a name or key prefix that have reported to this node or to a peer that is up.

@@ -17,7 +17,7 @@ extension ClientNodeAuthority {
                 status: .unauthorized,
                 description: "the login of a client node is required; run edgenode join with a client token")
         }
-        return try await profile(of: try verify(token).login, request, isFirst: false)
+        return try await profile(of: try verify(token), request, isFirst: false)
     }
 
     /// Returns the first profile of a client node. Admitting one changes nothing on this node.
@@ -25,14 +25,17 @@ extension ClientNodeAuthority {
         ClientLogin, ClientProfile
     ) {
         let standing = try standing()
-        let login: ClientLogin
+        let login: SignedLogin
         do { login = try standing.rules.admit(join, now: Int64(time(nil))) } catch {
             throw ClientRequestFailure(error, at: standing)
         }
         await updateMembers()
         var profile = try await profile(of: login, request, isFirst: true)
-        if join.dryRun == true { profile.login = "" }
-        return (login, profile)
+        if join.dryRun == true {
+            profile.login = ""
+            profile.signedLogin = nil
+        }
+        return (login.login, profile)
     }
 
     static func checkTransport(of request: Request) throws(ClientRequestFailure) {
@@ -43,26 +46,28 @@ extension ClientNodeAuthority {
     }
 
     /// - Parameter isFirst: whether to wait a few seconds for the head office's names, if this node lacks them.
-    private func profile(of login: ClientLogin, _ request: Request, isFirst: Bool)
+    private func profile(of login: SignedLogin, _ request: Request, isFirst: Bool)
         async throws(ClientRequestFailure) -> ClientProfile
     {
-        if !isInUse.value {
-            // The list of members is not kept current before that.
-            await refresh()
-            isInUse.update { $0 = true }
-        }
+        if !isInUse.value { isInUse.update { $0 = true } }
         let snapshot = state.withLock { $0 }
         let standing = try snapshot.standing.mapError { ClientRequestFailure($0) }.get()
-        guard let environment = snapshot.environment, let identity = snapshot.identities.first else {
+        guard let environment = snapshot.environment, let identities = snapshot.identities else {
             throw ClientRequestFailure(status: .serviceUnavailable, description: "this node is stopping")
         }
         let configuration = environment.configuration
-        let token = standing.rules.current.seal(login)
         let provider = try await Self.provider(in: environment, waitsForNames: isFirst)
-        let setup = try await Self.setup(for: request, login: token, from: provider, environment.access)
+        let setup = try await Self.setup(for: request, login: login.text, from: provider, environment.access)
         var profile = ClientProfile(
-            site: standing.site, tag: identity.tag, certificate: identity.authority, login: token,
-            sender: "\(key)", setup: setup)
+            site: standing.site, tag: standing.roster.tag, certificate: "", login: login.text,
+            sender: "\(key.id)", setup: setup)
+        profile.roster = standing.roster
+        profile.signedLogin = login.text
+        if let authority = standing.rules.legacy.first, let identity = identities.legacy.first {
+            profile.tag = identity.tag
+            profile.certificate = identity.authority
+            profile.login = authority.seal(login.login)
+        }
         profile.labels = configuration.fleet.labels
         profile.timeZone = configuration.siteProfile?.site.timeZone
         profile.discoveryPort = cluster?.gossip.port
@@ -77,7 +82,7 @@ extension ClientNodeAuthority {
         profile.settings = configuration.distributed.layers.profile.forClientNodes
 
         var addresses = snapshot.peers.addresses
-        addresses["\(key)"] = ownAddress
+        addresses["\(key.id)"] = ownAddress
         profile.members = Self.locating(standing.members, at: addresses)
         // A new machine may have the address of a removed one.
         let inUse = Set(profile.members.compactMap(\.address))

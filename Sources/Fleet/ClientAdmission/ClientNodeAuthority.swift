@@ -25,60 +25,70 @@ package final class ClientNodeAuthority: ClientNodeLogins {
         }
     }
 
-    struct Identity: Sendable {
-        let tag: ClientTag
-        let authority: String
-        let reserved: ReservedIdentity
-    }
-
     struct State: Sendable {
         var environment: Environment?
         var server: HTTPServer?
         var standing = Result<MemberStanding, MemberStanding.Obstacle>.failure(
             .init(reason: "this node is starting; try again"))
-        /// The current one first.
-        var identities: [Identity] = []
+        /// Increases with each new standing.
+        var version = 0
+        var identities: ServerIdentities?
+        var ledger: MemberLedger?
         var peers = MemberAddresses()
+        /// The logins that the standing has accepted, by their text, because each request has one.
+        var logins: [String: SignedLogin] = [:]
         /// The client nodes that were refused because their token is revoked, which names no keys.
         var refusedKeys: Set<NodeID> = []
     }
 
     /// The facts outside the configuration on which the standing and the profiles depend.
     private struct Observation: Equatable {
+        struct Member: Equatable {
+            let key: NodeID
+            let name: String?
+            let roles: Roles
+        }
+
+        var certificate: NodeCertificate?
         var generation: Int?
         var revocationNumber: UInt64?
         var refusals: [Endpoint: String]?
         var isAlone: Bool?
-        var members: [[String]]?
+        var members: [Member]?
         var ownAddress: String?
     }
 
     /// Increases whenever a profile may have changed, or a client node was removed.
     package let changes = Watched(0)
-    let key: NodeID
+    let key: NodeKey
     let cluster: ClusterRuntime?
     let state = Mutex(State())
-    /// Whether a client node has asked for a profile. Until then, this node asks its peers nothing.
+    /// Whether a client node has asked for a profile. Until then, this node does not insist on its peers' addresses.
     let isInUse = Watched(false)
     private let wakeups = Watched(0)
     private let refreshing = AsyncMutex()
+    private let ledgerFile: LedgerFile
     private let logger: Logger
 
-    package init(key: NodeID, cluster: ClusterRuntime?, logger: Logger) {
+    package init(key: NodeKey, cluster: ClusterRuntime?, logger: Logger) {
         self.key = key
         self.cluster = cluster
         self.logger = logger
+        ledgerFile = LedgerFile(in: cluster?.files, logger: logger)
         cluster?.gossip.observe { [wakeups] event in
-            if case .revoked = event { wakeups.update { $0 += 1 } }
+            switch event {
+            case .revoked, .roles, .certified: wakeups.update { $0 += 1 }
+            default: break
+            }
         }
     }
 
-    /// The tags for which this node answers, the current one first. Empty unless it can serve client nodes.
-    package var tags: [ClientTag] { state.withLock { $0.identities.map(\.tag) } }
+    /// The tags for which this node answers. Empty unless it can serve client nodes.
+    package var tags: [ClientTag] { state.withLock { $0.identities?.all.map(\.tag) ?? [] } }
 
     /// This node's client listener as `host:port`. Nil unless it can serve client nodes on other machines.
     package var ownAddress: String? {
-        guard let server = state.withLock({ $0.identities.isEmpty ? nil : $0.server }) else { return nil }
+        guard let server = state.withLock({ $0.identities == nil ? nil : $0.server }) else { return nil }
         let listeners = server.addresses.compactMap { address -> ListenAddress? in
             guard let host = address.ipAddress, let port = address.port else { return nil }
             return ListenAddress(trusted: host, port: port)
@@ -123,15 +133,23 @@ package final class ClientNodeAuthority: ClientNodeLogins {
         try state.withLock { $0.standing }.mapError { ClientRequestFailure($0) }.get()
     }
 
-    func verify(_ token: String) throws(ClientRequestFailure) -> (login: ClientLogin, at: MemberStanding) {
-        if case .failure(let obstacle) = state.withLock({ $0.standing }), obstacle.lacksSecret {
+    func verify(_ token: String) throws(ClientRequestFailure) -> SignedLogin {
+        if let accepted = state.withLock({ $0.logins[token] }) { return accepted }
+        if case .failure(let obstacle) = state.withLock({ $0.standing }), obstacle.lacksSite {
             throw ClientRequestFailure(
                 status: .unauthorized,
                 description: "this node has no client nodes; use the nodes of the client node's site")
         }
-        let standing = try standing()
+        let (result, version) = state.withLock { ($0.standing, $0.version) }
+        let standing = try result.mapError { ClientRequestFailure($0) }.get()
         do {
-            return (try standing.rules.verify(login: token), standing)
+            let login = try standing.rules.verify(login: token)
+            state.withLock { state in
+                if state.version == version, state.logins.count < ClientNodeTable.limit {
+                    state.logins[token] = login
+                }
+            }
+            return login
         } catch {
             if case .removed(let key) = error, !standing.rules.isRemoved(key) { noteRefusal(of: key) }
             throw ClientRequestFailure(error, at: standing)
@@ -176,21 +194,30 @@ package final class ClientNodeAuthority: ClientNodeLogins {
         observation.revocationNumber = gossip.revocationNumber
         observation.refusals = gossip.refusedBy
         observation.isAlone = !gossip.members.contains { $0.state == .alive }
-        guard isInUse.value else { return observation }
-        observation.members = gossip.members.map { ["\($0.node)", $0.name ?? "", "\($0.roles)"] }
-        observation.ownAddress = ownAddress
+        observation.certificate = gossip.certifiedRecord.certificate
+        observation.members = gossip.members.map { .init(key: $0.node, name: $0.name, roles: $0.roles) }
+        if isInUse.value { observation.ownAddress = ownAddress }
         return observation
     }
 
     /// Derives the standing again, and gives the server the certificates for it.
-    package func refresh() async {
+    /// - Parameters:
+    ///   - vouchers: those that trusted peers have sent.
+    ///   - signers: those in the ledgers of trusted peers.
+    package func refresh(vouchers: [[Voucher]] = [], signers: [MemberKey] = []) async {
         await refreshing.locked { @Sendable [self] in
             guard let configuration = state.withLock({ $0.environment?.configuration }) else { return }
             var standing = await MemberStanding.current(of: key, configuration, cluster: cluster)
-            var identities: [Identity] = []
-            if let rules = try? standing.get().rules {
+            var identities: ServerIdentities?
+            if var current = try? standing.get() {
+                let ledger = await updateLedger(of: &current, vouchers: vouchers, signers: signers)
+                standing = .success(current)
                 do {
-                    identities = try await StateFile.onThread { try self.identities(for: rules) }
+                    identities = try await StateFile.onThread { [current] in
+                        try ServerIdentities(
+                            current.proof(with: ledger), rules: current.rules,
+                            replacing: self.state.withLock { $0.identities })
+                    }
                 } catch {
                     logger.error("failed to create the certificate for client nodes: \(error)")
                     standing = .failure(
@@ -200,21 +227,24 @@ package final class ClientNodeAuthority: ClientNodeLogins {
             state.withLock { [standing, identities] state in
                 state.standing = standing
                 state.identities = identities
-                state.server?.replace(reserved: identities.map(\.reserved))
+                state.version += 1
+                state.logins = [:]
+                state.server?.replace(reserved: identities?.all.map(\.reserved) ?? [])
             }
             changes.update { $0 += 1 }
         }
     }
 
-    /// Blocks.
-    private func identities(for rules: ClientAdmissionRules) throws -> [Identity] {
-        let existing = state.withLock { $0.identities }
-        return try [rules.current, rules.previous].compactMap(\.self).map { authority in
-            if let identity = existing.first(where: { $0.tag == authority.tag }) { return identity }
-            let created = try authority.makeServerIdentity()
-            let reserved = try ReservedIdentity(
-                serverName: authority.tag.serverName, chain: created.chain, key: created.key)
-            return Identity(tag: authority.tag, authority: created.authority, reserved: reserved)
-        }
+    private func updateLedger(of standing: inout MemberStanding, vouchers: [[Voucher]], signers: [MemberKey])
+        async -> MemberLedger
+    {
+        let tag = standing.roster.tag
+        let known = state.withLock { $0.ledger?.tag == tag ? $0.ledger : nil }
+        let before = if let known { known } else { await ledgerFile.load(for: tag) }
+        var ledger = before
+        standing.merge(into: &ledger, vouchers: vouchers, signers: signers)
+        if ledger != before { await ledgerFile.save(ledger) }
+        state.withLock { [ledger] in $0.ledger = ledger }
+        return ledger
     }
 }

@@ -13,8 +13,9 @@ struct MemberAddresses: Sendable {
 
     private struct Entry: Sendable {
         let sighting: Sighting
-        /// Nil once the peer has told its address.
+        /// Nil once the peer has sent its address and its voucher.
         var retry: ContinuousClock.Instant?
+        var lacksVoucher = false
         var backoff = Backoff(initial: .seconds(1), maximum: .seconds(600))
     }
 
@@ -23,9 +24,11 @@ struct MemberAddresses: Sendable {
     private var entries: [NodeID: Entry] = [:]
 
     /// Returns those of the peers that should be asked now.
-    func due(among peers: [Sighting], at now: ContinuousClock.Instant) -> [Sighting] {
+    /// - Parameter needsAddresses: whether to repeat a question whose answer has lacked only the address.
+    func due(among peers: [Sighting], needsAddresses: Bool, at now: ContinuousClock.Instant) -> [Sighting] {
         peers.filter { peer in
             guard let entry = entries[peer.key], entry.sighting == peer else { return true }
+            guard needsAddresses || entry.lacksVoucher else { return false }
             return entry.retry.map { $0 <= now } ?? false
         }
     }
@@ -36,7 +39,8 @@ struct MemberAddresses: Sendable {
     ) {
         var entry = Entry(sighting: peer)
         if let earlier = entries[peer.key], earlier.sighting == peer { entry = earlier }
-        entry.retry = reply?.address == nil ? now + entry.backoff.next() : nil
+        entry.lacksVoucher = reply.map { $0.canVouch == true && $0.voucher == nil } ?? true
+        entry.retry = reply?.address == nil || entry.lacksVoucher ? now + entry.backoff.next() : nil
         entries[peer.key] = entry
         if let reply { addresses["\(peer.key)"] = reply.address }
     }

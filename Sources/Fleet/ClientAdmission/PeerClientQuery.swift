@@ -9,12 +9,21 @@ import Support
 package enum PeerClientQuery {
     package static let path = "/api/v1/clients/member"
     private static let matchLimit = 16
+    private static let replyLimit: Int64 = 128 << 10
 
     package struct Reply: Codable, Sendable, Equatable {
         /// The member's client listener as `host:port`. Nil while it cannot serve client nodes.
         package var address: String?
         /// The client nodes that match the query's `find`.
         package var clientNodes: [ClientProfile.Member]?
+        /// Set if the query has a `voucher`, unless the member runs release 0.6.0.
+        var canVouch: Bool?
+        /// The member's voucher for the caller, and its ledger. Both are nil unless it trusts the caller.
+        var voucher: WireText<Voucher>?
+        var ledger: MemberLedger?
+
+        var vouchers: [Voucher] { ([voucher].compactMap(\.self) + (ledger?.vouchers ?? [])).map(\.value) }
+        var signers: [MemberKey] { ledger?.signers.map(\.value) ?? [] }
     }
 
     /// Returns the client nodes whose name is `text`, or whose key begins with it.
@@ -26,9 +35,14 @@ package enum PeerClientQuery {
     }
 
     /// Returns nil if the member does not answer, and an empty reply if it does not understand the question.
-    static func ask(_ member: NodeID, find text: String? = nil, over network: PeerNetwork) async -> Reply? {
-        let query = text.map { "?find=" + PercentEncoding.encodeQuery($0) } ?? ""
-        let request = TunneledRequest(path + query, count: 16 << 10)
+    /// - Parameter voucher: this node's voucher for the member, which then sends one in return.
+    static func ask(
+        _ member: NodeID, find text: String? = nil, voucher: Voucher? = nil, over network: PeerNetwork
+    ) async -> Reply? {
+        let query =
+            text.map { "?find=" + PercentEncoding.encodeQuery($0) }
+            ?? voucher.map { "?voucher=" + WireText($0).text }
+        let request = TunneledRequest(path + (query ?? ""), count: replyLimit)
         guard let response = try? await network.tunnel(request, at: member, until: .now + .seconds(2)) else {
             return nil
         }
@@ -52,7 +66,11 @@ package struct PeerClientQueryResponder: Responder {
     package func respond(to request: Request) -> Answer {
         .later {
             var reply = PeerClientQuery.Reply(address: authority.ownAddress)
-            if let text = QueryFields(request.query).values("find").first {
+            let fields = QueryFields(request.query)
+            if let offered = fields.values("voucher").first.flatMap(WireText<Voucher>.init(parsing:)) {
+                await authority.exchange(offered.value, in: &reply)
+            }
+            if let text = fields.values("find").first {
                 reply.clientNodes = PeerClientQuery.matches(of: text, in: table.value)
             }
             do { return .json(try JSONCoding.encode(reply)) } catch {

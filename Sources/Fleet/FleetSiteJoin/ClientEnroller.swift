@@ -2,8 +2,6 @@ import Bandwidth
 import FleetModel
 import Glibc
 import Gossip
-import HTTPFront
-import NIOCore
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
@@ -31,13 +29,8 @@ package struct ClientEnroller: Sendable {
         package var unconfirmedReason: String?
     }
 
-    /// The result of a TLS handshake with one address.
-    private enum Contact: Sendable {
-        /// The CA as PEM.
-        case member(authority: String)
-        case stranger
-        case unreachable(String)
-    }
+    /// The result of the TLS handshakes with one address.
+    private typealias Contact = Result<SiteServer, SiteServer.Failure>
 
     /// Whether the node's enrollment was made on another machine.
     package let isClone: Bool
@@ -110,7 +103,7 @@ package struct ClientEnroller: Sendable {
         guard var current = configuration.clientEnrollment, !options.newKey, !isClone,
             try await StateFile.onThread({ try? IdentityFiles(data).loadKey().id.description }) == current.key
         else { return nil }
-        let isOwnToken = current.id == id || current.profile.tag == token.tag
+        let isOwnToken = current.id == id || isOfTokensSite(current)
         current.id = id
         current.proxy = options.proxy
         var hinted = current
@@ -119,7 +112,7 @@ package struct ClientEnroller: Sendable {
             let nodes = SiteNodes(hinted, timeouts: configuration.upstream)
             guard let refreshed = try await nodes.currentEnrollment() else { return nil }
             // The token may be from after a key rotation.
-            return isOwnToken || refreshed.profile.tag == token.tag ? Outcome(enrollment: refreshed) : nil
+            return isOwnToken || isOfTokensSite(refreshed) ? Outcome(enrollment: refreshed) : nil
         } catch let failure as CommandFailure {
             // The token may still work at nodes that no longer accept the login.
             guard isOwnToken, await members().found.isEmpty else { return nil }
@@ -127,20 +120,27 @@ package struct ClientEnroller: Sendable {
         }
     }
 
+    private var tokenTags: [ClientTag] { [token.signed?.tag, token.legacy?.tag].compactMap(\.self) }
+
+    private func isOfTokensSite(_ enrollment: ClientEnrollment) -> Bool {
+        enrollment.tags.contains(where: tokenTags.contains)
+    }
+
     private func join() async throws -> Outcome {
         let (found, failures) = await members()
         guard !found.isEmpty else { throw noMember(failures) }
         var refusals: [UpstreamFailure] = []
-        for (address, authority) in found {
-            let credentials = SiteNodeConnection.Credentials(
-                tag: token.tag, certificate: authority, login: nil)
+        for (address, server) in found {
+            let credentials = SiteNodeConnection.Credentials(for: server, nil)
+            let grant = (server.proof == nil ? token.legacy?.grant : nil) ?? token.grant
             do {
                 let connection = try SiteNodeConnection(
                     to: address, credentials, timeouts: configuration.upstream, link: LinkBytes())
-                let (key, profile) = try await join(over: connection)
-                let first = ClientEnrollment(
+                let (key, profile) = try await join(with: grant, over: connection)
+                var first = ClientEnrollment(
                     id: id, key: key, name: name, profile: profile, addresses: token.addresses)
-                var enrollment = first.updated(with: profile, from: address)
+                first.trust = token.trust
+                var enrollment = first.updated(with: profile, from: address, proof: server.proof)
                 enrollment.machine = machine
                 enrollment.proxy = options.proxy
                 return Outcome(enrollment: enrollment, isNew: true)
@@ -161,11 +161,11 @@ package struct ClientEnroller: Sendable {
             .noPermission, "\(token.site) refused to enroll this machine: \(denial.reasonAtSite)")
     }
 
-    private func join(over connection: SiteNodeConnection) async throws -> (
+    private func join(with grant: String, over connection: SiteNodeConnection) async throws -> (
         key: String, profile: ClientProfile
     ) {
         func request(with key: NodeKey) async throws -> (key: String, profile: ClientProfile) {
-            let request = ClientJoinRequest(token: token, key: key, name: name, dryRun: options.isDryRun)
+            let request = ClientJoinRequest(grant: grant, key: key, name: name, dryRun: options.isDryRun)
             return (request.key, try await connection.join(try JSONCoding.encode(request)))
         }
         do {
@@ -190,23 +190,24 @@ package struct ClientEnroller: Sendable {
 
     // MARK: finding members
 
-    /// Returns the nodes that present the token's CA, at the token's addresses or else on the LAN.
+    /// Returns the nodes that the token identifies, at the token's addresses or else on the LAN.
     private func members() async -> (
-        found: [(address: String, authority: String)], failures: [(String, Contact)]
+        found: [(address: String, server: SiteServer)], failures: [(String, Contact)]
     ) {
         var contacts = await contact(token.addresses)
         if Self.members(among: contacts).isEmpty {
             let port = configuration.clientProfile?.discoveryPort
             contacts += await contact(
-                SiteDiscovery.addresses(of: token.tag, known: token.addresses, port: port))
+                SiteDiscovery.addresses(of: tokenTags, known: token.addresses, port: port))
         }
         return (Self.members(among: contacts), contacts)
     }
 
-    private static func members(among contacts: [(String, Contact)]) -> [(address: String, authority: String)]
-    {
+    private static func members(among contacts: [(String, Contact)]) -> [(
+        address: String, server: SiteServer
+    )] {
         contacts.compactMap { address, contact in
-            if case .member(let authority) = contact { (address, authority) } else { nil }
+            (try? contact.get()).map { (address, $0) }
         }
     }
 
@@ -225,19 +226,13 @@ package struct ClientEnroller: Sendable {
     }
 
     private func contact(_ address: String) async -> Contact {
-        guard let origin = SiteNodeConnection.origin(of: address) else {
-            return .unreachable("invalid address")
-        }
         do {
-            let served = try await ServedCertificate(
-                of: origin.host, port: origin.port, serverName: token.tag.serverName)
-            return token.authority(among: served.issuers).map { .member(authority: $0) } ?? .stranger
-        } catch ChannelError.eof {
-            return .stranger
-        } catch ChannelError.connectTimeout {
-            return .unreachable("no answer")
+            let server = try await SiteServer.identify(at: address, trust: token.trust) {
+                () async throws(SiteServer.Failure) in try await .legacy(at: address, token: token.legacy)
+            }
+            return .success(server)
         } catch {
-            return .unreachable("cannot connect")
+            return .failure(error)
         }
     }
 
@@ -245,16 +240,18 @@ package struct ClientEnroller: Sendable {
         var reasons: [String] = []
         var hasStranger = false
         for (address, contact) in contacts.sorted(by: { $0.0 < $1.0 }) {
-            if case .unreachable(let reason) = contact {
+            guard case .failure(let failure) = contact else { continue }
+            switch failure {
+            case .unreachable(let reason):
                 reasons.append("\(address): \(reason)")
-            } else {
+            case .stranger, .refused:
                 reasons.append("\(address): not a node that accepts this token")
                 hasStranger = true
             }
         }
         let remedy =
             hasStranger
-            ? "upgrade the site's nodes if they run release 0.5.0 or earlier; otherwise create a new client token"
+            ? "upgrade the site's nodes if they run an earlier release; otherwise create a new client token"
             : "start a node of the site, and check that this machine can reach its port"
         let details = reasons.isEmpty ? "" : " (\(reasons.joined(separator: "; ")))"
         return CommandFailure(

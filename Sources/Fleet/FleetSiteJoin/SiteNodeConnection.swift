@@ -11,15 +11,28 @@ import Upstream
 
 /// A client node's connections to one node of its site. They close when the last user releases this object.
 ///
-/// The HTTP client has no proxy, follows no redirect to another host, and trusts only the site's CA, so the login and a
+/// The HTTP client has no proxy, follows no redirect to another host, and trusts only that node's CA, so the login and a
 /// token can reach no other server.
 final class SiteNodeConnection: Sendable {
-    /// The values of a `ClientProfile` that a connection depends on.
+    /// The values that a connection depends on.
     struct Credentials: Sendable, Equatable {
         let tag: ClientTag
         let certificate: String
         /// Nil before the node has joined.
         let login: String?
+
+        init(for server: SiteServer, _ enrollment: ClientEnrollment?) {
+            guard server.proof == nil, let profile = enrollment?.profile else {
+                tag = server.tag
+                certificate = server.authority
+                login = enrollment.map { $0.signedLogin ?? $0.profile.login }
+                return
+            }
+            // All three change with a key rotation.
+            tag = profile.tag
+            certificate = profile.certificate
+            login = profile.login
+        }
     }
 
     static let name = UpstreamOrigin.site.authority

@@ -13,7 +13,7 @@ package struct SiteNodeSelection: Sendable {
 
     /// The result of a request for the profile.
     enum Answer: Sendable {
-        case profile(ClientProfile)
+        case profile(ClientProfile, from: SiteServer)
         case removal
         case failure(String)
     }
@@ -23,6 +23,8 @@ package struct SiteNodeSelection: Sendable {
     /// It has the latest profile, which may not be saved yet. Nil if the enrollment is corrupt.
     package private(set) var enrollment: ClientEnrollment?
     package private(set) var status = Status.unknown
+    /// The node at the address in use.
+    private(set) var server: SiteServer?
     /// Whether a search waits for its first answer.
     private(set) var isSearching = false
     private var failures: [String: String] = [:]
@@ -47,13 +49,15 @@ package struct SiteNodeSelection: Sendable {
     mutating func note(_ answer: Answer, from address: String) {
         guard let enrollment else { return }
         switch answer {
-        case .profile(let profile):
-            // A removed node still has the site's secret, and may not know of its removal.
-            guard !enrollment.profile.removedMembers.contains(where: { $0.key == profile.sender }) else {
-                return note(.failure("this node was removed from the site"), from: address)
+        case .profile(let profile, let sender):
+            if let reason = objection(to: sender, claiming: profile.sender) {
+                return note(.failure(reason), from: address)
             }
-            if !isSearching { guard case .unreachable = status else { return } }
-            self.enrollment = enrollment.updated(with: profile, from: address)
+            if !isSearching {
+                guard case .unreachable = status else { return learn(from: profile, of: sender) }
+            }
+            self.enrollment = enrollment.updated(with: profile, from: address, proof: sender.proof)
+            server = sender
             status = .connected(address: address)
             isSearching = false
         case .removal:
@@ -62,6 +66,27 @@ package struct SiteNodeSelection: Sendable {
         case .failure(let reason):
             failures[address] = reason
         }
+    }
+
+    /// Learns whom to trust from the profile of another node than the one in use, which may not say that it has lost the
+    /// trust. If it has, the next request starts a search.
+    mutating func learn(from profile: ClientProfile, of sender: SiteServer) {
+        guard let proof = sender.proof, objection(to: sender, claiming: profile.sender) == nil else { return }
+        enrollment?.trust?.learn(from: profile, proof: proof)
+        if enrollment?.signedLogin == nil { enrollment?.signedLogin = profile.signedLogin }
+        guard case .connected = status, let server, let key = enrollment?.profile.sender,
+            objection(to: server, claiming: key) != nil
+        else { return }
+        status = .unknown
+    }
+
+    /// - Parameter key: the sender that the server's profile names, which is all that a member of release 0.6.0 shows.
+    private func objection(to server: SiteServer, claiming key: String) -> String? {
+        guard let enrollment else { return nil }
+        if let reason = server.objection(of: enrollment.trust) { return reason }
+        guard server.proof == nil else { return nil }
+        let isRemoved = enrollment.profile.removedMembers.contains { $0.key == key }
+        return isRemoved || enrollment.trust?.refuses(key) == true ? "\(MemberTrust.Refusal.revoked)" : nil
     }
 
     /// Ends a search that no node has answered. A removal stays in effect until a node sends a profile.

@@ -6,13 +6,15 @@ import NodeEnvironment
 import Problems
 import Support
 
-/// The background work of a client node's `SiteNodes`: it searches during an outage, reports the outage, and saves each
-/// profile that a search has brought.
+/// The background work of a client node's `SiteNodes`: it searches during an outage, reports the outage, saves each
+/// profile that a search has brought, and has the other nodes confirm the one in use.
 package struct SiteNodeWatcher: Sendable {
     private static let statusSource = ProblemSource.site("site's nodes")
     private static let saveSource = ProblemSource.site("client profile")
     /// How often a removed node asks whether it still is, and how often a failed save is repeated.
     private static let slowInterval = Duration.seconds(60)
+    /// How often another node than the one in use is asked whom to trust.
+    private static let consultationInterval = Duration.seconds(20)
 
     private let nodes: SiteNodes
     private let logger: Logger
@@ -34,6 +36,7 @@ package struct SiteNodeWatcher: Sendable {
         var backoff = Backoff(initial: .seconds(1), maximum: .seconds(10))
         var previous = SiteNodeSelection.Status.unknown
         await nodes.search()
+        async let _: Void = consultOtherNodes()
         while !Task.isCancelled {
             let current = nodes.selection.value
             report(current)
@@ -48,7 +51,8 @@ package struct SiteNodeWatcher: Sendable {
                 if await !save(current.enrollment, over: configuration(), reload: reload) {
                     pause = Self.slowInterval
                 }
-            case .unknown, .unreachable: pause = backoff.next()
+            case .unknown: pause = .zero
+            case .unreachable: pause = backoff.next()
             case .removed: pause = Self.slowInterval
             }
             previous = current.status
@@ -57,6 +61,15 @@ package struct SiteNodeWatcher: Sendable {
             }
             guard let next = try? await nodes.selection.wait(within: pause, until: hasChanged) else { return }
             if !hasChanged(next) { await nodes.search() }
+        }
+    }
+
+    private func consultOtherNodes() async {
+        var turn = 0
+        await PeriodicTask.run {
+            await nodes.consultAnotherNode(turn: turn)
+            turn += 1
+            return Self.consultationInterval
         }
     }
 

@@ -26,6 +26,8 @@ package final class SiteNodes: Sendable {
     /// During an outage, a request starts a search if the last one is this old, and waits this long for it.
     private static let searchInterval = Duration.milliseconds(500)
     private static let outageWait = Duration.milliseconds(300)
+    /// How many nodes `consultAnotherNode` tries.
+    private static let consultLimit = 3
     /// How long `currentEnrollment` waits for a slow node after the search.
     private static let refreshWait = Duration.seconds(10)
 
@@ -101,8 +103,11 @@ package final class SiteNodes: Sendable {
         case .connected, .unreachable, .removed: break
         }
         let name = SiteNodeConnection.name
-        switch status {
-        case .connected(let address): return try connection(to: address)
+        let current = selection.value
+        switch current.status {
+        case .connected(let address):
+            guard let server = current.server else { throw .cancelled }
+            return try connection(to: server, at: address)
         case .unreachable(let reason): throw .unreachable(upstream: name, reason: reason)
         case .removed: throw .unreachable(upstream: name, reason: "this machine was removed from the site")
         case .unknown: throw .cancelled
@@ -126,11 +131,11 @@ package final class SiteNodes: Sendable {
         }
     }
 
-    private func connection(to address: String) throws(UpstreamFailure) -> SiteNodeConnection {
+    private func connection(to server: SiteServer, at address: String) throws(UpstreamFailure)
+        -> SiteNodeConnection
+    {
         guard let enrollment = selection.value.enrollment else { throw .cancelled }
-        let profile = enrollment.profile
-        let credentials = SiteNodeConnection.Credentials(
-            tag: profile.tag, certificate: profile.certificate, login: profile.login)
+        let credentials = SiteNodeConnection.Credentials(for: server, enrollment)
         return try connections.withLock { connections throws(UpstreamFailure) in
             if let known = connections.byAddress[address], known.credentials == credentials { return known }
             let created = try SiteNodeConnection(
@@ -152,20 +157,44 @@ package final class SiteNodes: Sendable {
         let isAnswered = await askNodes()
         selection.update { $0.endSearch() }
         lastSearch.withLock { $0 = .now }
+        closeUnusedConnections()
+        return isAnswered
+    }
+
+    private func closeUnusedConnections() {
         let current = status
         connections.withLock { connections in
             connections.byAddress = connections.byAddress.filter { current == .connected(address: $0.key) }
         }
-        return isAnswered
+    }
+
+    /// Asks a node other than the one in use whom to trust.
+    /// - Parameter turn: selects the node.
+    func consultAnotherNode(turn: Int) async {
+        let current = selection.value
+        guard case .connected(let used) = current.status, let profile = current.enrollment?.profile else {
+            return
+        }
+        let listed = profile.members.filter { $0.key == profile.sender }.compactMap(\.address)
+        let others = current.addresses.filter { $0 != used && !listed.contains($0) }
+        guard !others.isEmpty else { return }
+        for offset in 0..<min(others.count, Self.consultLimit) {
+            let answer = await self.profile(from: others[(turn + offset) % others.count])
+            guard case .profile(let other, let sender) = answer else { continue }
+            selection.update { $0.learn(from: other, of: sender) }
+            break
+        }
+        if !selection.value.isSearching { closeUnusedConnections() }
     }
 
     private func askNodes() async -> Bool {
-        guard let profile = selection.value.enrollment?.profile else { return false }
+        guard let enrollment = selection.value.enrollment else { return false }
         let known = selection.value.addresses
         if await ask(known.prefix(1), wait: Self.preferredWait) { return true }
         if await ask(known.dropFirst().prefix(Self.othersLimit), wait: Self.othersWait) { return true }
         async let isOverloaded = isAnyListening(among: known.filter(pending.value.contains))
-        let found = await SiteDiscovery.addresses(of: profile.tag, known: known, port: profile.discoveryPort)
+        let found = await SiteDiscovery.addresses(
+            of: enrollment.tags, known: known, port: enrollment.profile.discoveryPort)
         if await ask(found + known.dropFirst(1 + Self.othersLimit), wait: Self.lastWait) { return true }
         guard await isOverloaded else { return false }
         return await ask([], wait: Self.overloadWait)
@@ -201,8 +230,30 @@ package final class SiteNodes: Sendable {
     }
 
     private func profile(from address: String) async -> SiteNodeSelection.Answer {
+        let current = selection.value
+        guard let enrollment = current.enrollment else {
+            return .failure("this machine's enrollment is corrupt")
+        }
+        // The open connection saves two handshakes. If it fails, another machine may have the address.
+        if current.status == .connected(address: address), let server = current.server, server.proof != nil,
+            server.objection(of: enrollment.trust) == nil
+        {
+            let answer = await profile(from: server, at: address)
+            guard case .failure = answer else { return answer }
+        }
+        do {
+            let server = try await SiteServer.identify(at: address, trust: enrollment.trust) {
+                SiteServer(tag: enrollment.profile.tag, authority: enrollment.profile.certificate)
+            }
+            return await profile(from: server, at: address)
+        } catch {
+            return .failure(error.reason)
+        }
+    }
+
+    private func profile(from server: SiteServer, at address: String) async -> SiteNodeSelection.Answer {
         do throws(UpstreamFailure) {
-            return .profile(try await connection(to: address).profile())
+            return .profile(try await connection(to: server, at: address).profile(), from: server)
         } catch {
             if case .refused(let refusal) = error, refusal.status == ClientProfile.removedStatus {
                 return .removal

@@ -52,6 +52,9 @@ public struct InvitationSerial: Hashable, Comparable, Sendable, CustomStringConv
 
     public static func random() -> InvitationSerial { InvitationSerial(trusted: Blake2b.random(byteCount)) }
 
+    /// Derives an ID under which a revocation list can name something other than an invitation.
+    package init(hashing input: [UInt8]) { bytes = Blake2b.hash(input, count: Self.byteCount) }
+
     /// The prefix that marks the serial of a multi-use invitation. One in 2^32 random serials also has it.
     private static let sharedMark = Array("many".utf8)
 

@@ -4,13 +4,22 @@ import CSodium
 /// handshake message. It lets a node reject outsiders early, but knowing it does not grant membership.
 public final class ClusterSecret: Sendable {
     public static let byteCount = 32
+    /// The first bytes of the secrets that releases after 0.6.0 generate. One in 2^32 earlier secrets also has them.
+    package static let mark = Array("en07".utf8)
     private let secret: SecretBytes
 
     /// Generates a secret with the system's random number generator.
     /// - Throws: `NodeKeyError.noMemory`.
     public static func generate() throws -> ClusterSecret {
-        ClusterSecret(try SecretBytes(count: byteCount) { randombytes_buf($0, byteCount) })
+        ClusterSecret(
+            try SecretBytes(count: byteCount) { pointer in
+                randombytes_buf(pointer, byteCount)
+                pointer.update(from: mark, count: mark.count)
+            })
     }
+
+    /// Whether the secret is from after release 0.6.0. Every member learns that together with the secret.
+    package var isMarked: Bool { withBytes { $0.starts(with: Self.mark) } }
 
     /// - Throws: `NodeKeyError.noMemory`.
     /// - Returns: nil unless there are `byteCount` bytes.

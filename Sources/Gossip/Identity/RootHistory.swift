@@ -1,6 +1,6 @@
 /// The root keys that a cluster has had. The first one determines the cluster's ID.
 public struct RootHistory: Hashable, Sendable {
-    private let first: NodeID
+    package let first: NodeID
     package private(set) var rotations: [KeyRotation] = []
     /// The members that the last rotation names; nil until they have been fetched.
     package private(set) var carried: CarriedMembers?
@@ -12,7 +12,7 @@ public struct RootHistory: Hashable, Sendable {
     private var earlier: [NodeID] { rotations.isEmpty ? [] : [first] + rotations.dropLast().map(\.root) }
 
     /// - Returns: false unless the rotation is the next one and is signed by the current root.
-    mutating func append(_ rotation: KeyRotation) -> Bool {
+    package mutating func append(_ rotation: KeyRotation) -> Bool {
         guard rotation.number == rotations.count + 1, SignedEnvelope(rotation.encoded).isSigned(by: current)
         else {
             return false
@@ -40,9 +40,14 @@ public struct RootHistory: Hashable, Sendable {
         return root
     }
 
+    /// Whether one of the roots has issued the certificate. It may have been revoked.
+    package func verifies(_ certificate: NodeCertificate) -> Bool {
+        (try? certificate.verify(root: root(for: certificate), cluster: ClusterID(root: first))) != nil
+    }
+
     func hasRetired(signerOf list: RevocationList) -> Bool { earlier.contains(where: list.isSigned) }
 
-    func accepts(_ list: RevocationList) -> Bool {
+    package func accepts(_ list: RevocationList) -> Bool {
         list.isSigned(by: current)
             || list.number <= rotations.last?.revocations ?? 0 && hasRetired(signerOf: list)
     }

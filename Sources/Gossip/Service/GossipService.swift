@@ -281,6 +281,16 @@ public final class GossipService: Sendable {
         }
     }
 
+    /// Returns the latest certificates of the other members, including those that are off or have left.
+    package func memberCertificates() async -> [NodeCertificate] {
+        await onLoop { running in
+            let cluster = running.core.cluster
+            return cluster.known.filter(cluster.isAdmitted).compactMap {
+                cluster[$0].certifiedRecord.certificate
+            }
+        }
+    }
+
     /// Replaces the static member list, in a cluster that uses one.
     public func setStaticMembers(_ members: [StaticMember]) { loop.execute { self.input(.members(members)) } }
 

@@ -37,8 +37,11 @@ package struct ClientEnrollment: Codable, Sendable, Equatable {
     package var key: String
     /// The name under which the node has joined.
     package var name: String
-    /// It contains the node's login.
+    /// The latest profile, which contains the node's logins.
     package var profile: ClientProfile
+    /// Both are nil while the node has met only members of release 0.6.0. They outlast the profile of such a member.
+    package var trust: MemberTrust?
+    package var signedLogin: String?
     /// Where to look for the site's nodes, as `host:port`, in the order of preference.
     package var addresses: [String]
     /// The machine that has joined, which tells a clone from the original. Nil if it has no permanent ID.
@@ -55,10 +58,17 @@ package struct ClientEnrollment: Codable, Sendable, Equatable {
     }
 
     /// Returns the enrollment with a newer profile.
-    /// - Parameter address: where the profile's sender has answered. The profile may list it under another address.
-    package func updated(with next: ClientProfile, from address: String) -> ClientEnrollment {
+    /// - Parameters:
+    ///   - address: where the profile's sender has answered. The profile may list it under another address.
+    ///   - proof: that of the sender. Without one, anyone who has the members' secret may have sent the profile.
+    package func updated(with next: ClientProfile, from address: String, proof: MemberProof? = nil)
+        -> ClientEnrollment
+    {
         var updated = self
         updated.profile = next
+        if let proof { updated.trust?.learn(from: next, proof: proof) }
+        if trust == nil { updated.trust = MemberTrust(adopting: next) }
+        if proof != nil || signedLogin == nil { updated.signedLogin = next.signedLogin }
         // Each member has its own copy of the same CA.
         if next.tag == profile.tag { updated.profile.certificate = profile.certificate }
         let removed = Set(next.removedMembers.compactMap(\.address))
@@ -72,6 +82,12 @@ package struct ClientEnrollment: Codable, Sendable, Equatable {
         }
         updated.addresses = Array(distinct.prefix(Self.addressLimit))
         return updated
+    }
+
+    /// The tags by which the site's nodes are found.
+    package var tags: [ClientTag] {
+        guard let trust else { return [profile.tag] }
+        return trust.acceptsLegacy && profile.tag != trust.tag ? [trust.tag, profile.tag] : [trust.tag]
     }
 
     /// Whether the data directory is that of a client node, even if its enrollment is damaged. Blocks.

@@ -7,8 +7,8 @@ import Support
 struct ClientNodeEdit {
     private(set) var records = Inventory()
     private(set) var reply = SiteListing()
-    /// The ID of the site that the change concerns.
-    private(set) var siteID = ""
+    /// The IDs of the sites that the change concerns.
+    private(set) var siteIDs: [String] = []
     private let change: SiteChange
     private let index: InventoryIndex
     private let now: Int64
@@ -17,7 +17,7 @@ struct ClientNodeEdit {
     /// that one of the site's nodes has or had always means that node.
     static func handles(_ change: SiteChange, in index: InventoryIndex, known: [KnownClientNode]) -> Bool {
         switch change.action {
-        case .clientToken, .removeClient: return true
+        case .clientToken, .removeClient, .secureClients, .revokeSigner: return true
         case .revoke: return InvitationSerial(parsing: change.name) != nil
         case .remove:
             guard let node = change.node, let id = index.site(named: change.name)?.key else { return false }
@@ -33,18 +33,22 @@ struct ClientNodeEdit {
     ///   - reports: the latest reports of the site's nodes.
     init(
         _ change: SiteChange, of index: InventoryIndex, known: [KnownClientNode], reports: [SignedReport],
-        now: Int64
+        office: EnrollmentService.HeadOffice, now: Int64
     ) throws {
         self.change = change
         self.index = index
         self.now = now
         switch change.action {
-        case .clientToken: try issueToken(reports: reports)
+        case .clientToken: try issueToken(reports: reports, office: office)
         case .revoke: try revokeToken()
+        case .secureClients: try revokeLegacyAuthority()
+        case .revokeSigner: try revokeSigners()
         default: try removeNode(among: known)
         }
-        let addsRevocation = change.action != .clientToken && !records.isEmpty
-        if addsRevocation, index.clientRevocations(ofSite: siteID).count >= ClientRevocations.limit {
+        // Each site has room for the one entry of `secureClients`.
+        let addsRevocation = ![.clientToken, .secureClients].contains(change.action) && !records.isEmpty
+        let isFull = siteIDs.contains { index.clientRevocations(ofSite: $0).count >= ClientRevocations.limit }
+        if addsRevocation, isFull {
             throw CommandFailure(
                 .usage,
                 "the site already has \(ClientRevocations.limit) removed client nodes and revoked client tokens; "
@@ -52,18 +56,27 @@ struct ClientNodeEdit {
         }
     }
 
-    private mutating func issueToken(reports: [SignedReport]) throws {
+    private mutating func issueToken(reports: [SignedReport], office: EnrollmentService.HeadOffice) throws {
         guard change.singleUse != true, change.tokenSecret == nil else {
             throw CommandFailure(
                 .usage,
                 "a client token is random and reusable, because each node of the site verifies it alone; "
                     + "leave out --single-use and --token-file, and limit the token with --valid")
         }
-        let (id, site) = try index.existingSite(change.name)
+        let id = try index.existingSite(change.name).key
+        guard let key = office.nodeKey else {
+            throw CommandFailure(
+                .unavailable, "this node's key is not available; check it with edgenode doctor")
+        }
         let grant = ClientGrant(issued: now, expires: now + (try change.tokenLifetime()))
-        let token = try ClientAuthority(siteSecret: site.value.secret).token(
-            grant, site: change.name, addresses: try addresses(ofSite: id, reports: reports))
-        siteID = id
+        let signer = ClientSigner(key, for: ClientTag(siteID: id))
+        let signed = ClientToken.Signed(
+            SignedGrant(grant, generation: 0, by: signer), tag: signer.tag, root: nil,
+            known: ([key.id] + office.signers().filter { $0 != key.id }).map { MemberKey($0) })
+        let token = ClientToken(
+            site: change.name, addresses: try addresses(ofSite: id, reports: reports), signed: signed,
+            legacy: try index.legacyClientAuthority(ofSite: id)?.tokenPart(for: grant))
+        siteIDs = [id]
         records = index.adding(clientToken: "\(grant.id)", expires: grant.expires, toSite: id, now: now)
         reply.token = token.text
         reply.tokens = [
@@ -112,10 +125,52 @@ struct ClientNodeEdit {
                 "the site list has no such client token; see the IDs in edgenode site list, or pass the token itself"
             )
         }
-        siteID = site.id
+        siteIDs = [site.id]
         records = index.revoking(
             clientToken: token, withNodes: change.withNodes == true, ofSite: site.id, now: now)
         reply.clientTokenSite = site.name
+    }
+
+    private mutating func revokeLegacyAuthority() throws(CommandFailure) {
+        let pattern = TextPattern(change.name)
+        let sites = index.directory.sites.values.filter { pattern.matches($0.name) }
+        guard !sites.isEmpty else {
+            throw CommandFailure(
+                .usage, "no site matches \(QuotedText(change.name)) (see edgenode site list)")
+        }
+        let open = sites.filter { index.legacyClientAuthority(ofSite: $0.id) != nil }
+        siteIDs = open.map(\.id)
+        for id in siteIDs {
+            records.merge(
+                index.revoking(clientSigners: [LegacyClientAuthority.revocationID], ofSite: id, now: now))
+        }
+        reply.securedSites = open.map(\.name).sorted()
+    }
+
+    /// A name means the present node of that name, or else the former ones.
+    private mutating func revokeSigners() throws {
+        guard let id = index.site(named: change.name)?.key else {
+            return try change.acceptAbsence(
+                "the site list has no site \(QuotedText(change.name)) (see edgenode site list)")
+        }
+        func isWanted(_ node: SiteRecord.Node) -> Bool {
+            change.node.map([node.name, node.key].contains) ?? true
+        }
+        var nodes = index.members(.site(id)).map(\.node).filter(isWanted)
+        if nodes.isEmpty { nodes = index.allMembers(.site(id)).values.map(\.value.node).filter(isWanted) }
+        guard !nodes.isEmpty else {
+            return try change.acceptAbsence(
+                "\(change.name) has never had the node \(QuotedText(change.node ?? "")) (see edgenode site show \(change.name))"
+            )
+        }
+        siteIDs = [id]
+        let signers = try nodes.map { ClientSigner.revocationID(of: try NodeID(parsing: $0.key)) }
+        records = index.revoking(clientSigners: signers, ofSite: id, now: now)
+        guard index.legacyClientAuthority(ofSite: id) != nil else { return }
+        reply.notes = [
+            "the stolen machine can still create client tokens with the site's secret, until you run: "
+                + "sudo edgenode site secure-clients \(change.name)"
+        ]
     }
 
     private mutating func removeNode(among known: [KnownClientNode]) throws(CommandFailure) {
@@ -126,7 +181,7 @@ struct ClientNodeEdit {
             return try change.acceptAbsence(
                 "the site list has no site \(QuotedText(change.name)) (see edgenode site list)")
         }
-        siteID = id
+        siteIDs = [id]
         let removed = index.removedClientNodes(ofSite: id)
         var found = known.filter { [$0.name, $0.key].contains(wanted) && removed[$0.key] == nil }
         // A client node that has never reported is known only by the key in a member's audit log.

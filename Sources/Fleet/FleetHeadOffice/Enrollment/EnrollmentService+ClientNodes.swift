@@ -26,17 +26,17 @@ extension EnrollmentService {
         guard store.read({ ClientNodeEdit.handles(change, in: $0, known: known) }) else { return nil }
         let siteReports = change.action == .clientToken ? reports { $0 == change.name } : []
         var reply = SiteListing()
-        var siteID = ""
+        var siteIDs: [String] = []
         let commit = try await self.change { index in
             let edit = try ClientNodeEdit(
-                change, of: index, known: known, reports: siteReports, now: Self.now)
+                change, of: index, known: known, reports: siteReports, office: office, now: Self.now)
             reply = edit.reply
-            siteID = edit.siteID
+            siteIDs = edit.siteIDs
             return edit.records
         }
         reply.changed = commit.changed
         reply.notReplicatedTo = commit.notReplicatedTo
-        let notes = change.action == .clientToken ? commit.notes : commit.notes + delayNotes(ofSite: siteID)
+        let notes = change.action == .clientToken ? commit.notes : commit.notes + siteIDs.flatMap(delayNotes)
         reply.notes = (reply.notes ?? []) + notes
         return reply
     }

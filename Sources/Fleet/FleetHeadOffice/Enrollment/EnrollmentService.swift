@@ -21,7 +21,7 @@ package final class EnrollmentService: Sendable {
         /// Blocks.
         let address: @Sendable () -> Address
         package var signers: @Sendable () -> [NodeID] = { [] }
-        /// The key that opens receipts. Without it, profiles have none.
+        /// The key that opens receipts and signs for client nodes. Without it, profiles have no receipt and no voucher.
         package var nodeKey: NodeKey?
         /// The number of the cluster's revocation list.
         package var revocationNumber: @Sendable () -> UInt64 = { 0 }
@@ -109,6 +109,11 @@ package final class EnrollmentService: Sendable {
         var profile = completing(base, ofNode: key, from: index)
         profile.removedNodes = index.removedNodes(of: base.site)
         profile.clientRevocations = index.clientRevocations(ofSite: base.site.id)
+        profile.formerKeys = index.formerKeys(of: base.site).map(WireText.init)
+        if let signer = office.nodeKey, let node = try? NodeID(parsing: key) {
+            let tag = ClientTag(siteID: base.site.id)
+            profile.voucher = WireText(Voucher(for: MemberKey(node), by: ClientSigner(signer, for: tag)))
+        }
         return profile
     }
 

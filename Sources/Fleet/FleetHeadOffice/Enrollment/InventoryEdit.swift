@@ -25,7 +25,8 @@ struct InventoryEdit {
         case .add: try add(isReported: !reports.isEmpty)
         case .adopt: try adopt(reports, candidates: candidates)
         case .revoke: try revokeToken()
-        case .clientToken, .removeClient: throw CommandFailure(.software, "this change concerns client nodes")
+        case .clientToken, .removeClient, .secureClients, .revokeSigner:
+            throw CommandFailure(.software, "this change concerns client nodes")
         case .imaging:
             guard MemberRecord.isName(String(change.name.map { "*?".contains($0) ? "x" : $0 })) else {
                 throw CommandFailure(
@@ -62,7 +63,8 @@ struct InventoryEdit {
     }
 
     static func randomSite() -> (id: String, secret: String) {
-        (Hex.encode(Blake2b.random(12)), Base64URL.encode(Blake2b.random(32)))
+        let secret = ClusterSecret.mark + Blake2b.random(ClusterSecret.byteCount - ClusterSecret.mark.count)
+        return (Hex.encode(Blake2b.random(12)), Base64URL.encode(secret))
     }
 
     private mutating func add(isReported: Bool) throws(CommandFailure) {

@@ -10,10 +10,14 @@ package struct SiteChange: Codable, Sendable {
         // These are actions rather than options, which an earlier release would ignore.
         case clientToken = "client-token"
         case removeClient = "remove-client"
+        /// Makes sites refuse the client tokens, logins and certificates that release 0.6.0 derives from their secrets.
+        case secureClients = "secure-clients"
+        /// Ends the logins that the site's nodes, or only `node`, have signed.
+        case revokeSigner = "revoke-signer"
     }
 
     package var action: Action
-    /// A site's name; a pattern for `imaging` and `adopt`; a token's ID for `revoke`.
+    /// A site's name; a pattern for `imaging`, `adopt` and `secureClients`; a token's ID for `revoke`.
     package var name: String
     /// The name or key of the only node to replace or remove.
     package var node: String?

@@ -42,6 +42,8 @@ package struct SiteListing: Codable, Sendable {
         package private(set) var networks: [String]?
         /// With the head office's CA: the nodes that have no certificate for their address.
         package private(set) var uncertifiedNodes: [String]?
+        /// True if the site accepts the client credentials of release 0.6.0; otherwise nil.
+        package let acceptsLegacyClients: Bool?
         /// The key of the nodes' certificates, as curl's `--pinnedpubkey` takes it. Nil in the list of all sites.
         package var pin: String?
         /// Only in a listing of this site alone.
@@ -63,6 +65,8 @@ package struct SiteListing: Codable, Sendable {
             (timeZone, certificateNames) = (site.settings.timeZone, site.settings.certificateNames)
             let own = index.inventory[scopeOf: id]?.value
             (scope, allow) = (own?.mode, own?.patterns)
+            let isLegacy = state != .adopted && index.legacyClientAuthority(ofSite: id) != nil
+            acceptsLegacyClients = isLegacy ? true : nil
             ca = index.authorityKind(ofSite: id)
             guard ca == .headOffice else { return }
             let joined = index.members(.site(id)).filter { $0.credential != nil }.map(\.node)
@@ -130,6 +134,8 @@ package struct SiteListing: Codable, Sendable {
     package var changed: Bool?
     /// True if the site or imaging token to add was already there; otherwise nil.
     package var existed: Bool?
+    /// The names of the sites that `secureClients` has changed.
+    package var securedSites: [String]?
     /// The nodes that the change has revoked.
     package var revokedNodes: [Node]?
     /// Whether the site of `revokedNodes` may also have a login or membership that was created by hand.

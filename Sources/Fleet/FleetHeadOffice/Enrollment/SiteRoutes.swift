@@ -51,6 +51,7 @@ package struct SiteRoutes: Sendable {
         details += reply.tokens.map { "new token \($0.id)" }
         details += (reply.revokedNodes ?? []).map { "revoked \($0.key)" }
         details += (reply.removedClientNodes ?? []).map { "removed the client node \($0.key)" }
+        if change.action == .revokeSigner, let node = change.node { details.append("only \(node)") }
         if change.withNodes == true { details.append("removed its client nodes") }
         if change.action == .adopt {
             details += reply.sites.flatMap(\.nodes).map { "\($0.site) has \($0.key)" }

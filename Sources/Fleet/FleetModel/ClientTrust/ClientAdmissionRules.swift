@@ -18,27 +18,50 @@ package struct ClientAdmissionRules: Sendable {
     /// How far a member's clock may be behind that of a token's issuer, in seconds.
     private static let clockTolerance: Int64 = 86_400
 
-    package let current: ClientAuthority
-    /// The authority from before the last key rotation. Its logins stay valid, so that client nodes can renew them.
-    package let previous: ClientAuthority?
+    /// This member.
+    package let signer: ClientSigner
+    /// The number of key rotations that the cluster has passed.
+    package let generation: Int
+    /// The current authority first, and then that from before the last key rotation, whose logins stay valid. Empty
+    /// unless the members still accept release 0.6.0.
+    package let legacy: [LegacyClientAuthority]
+    private var tokenIssuers: Set<NodeID> = []
+    private var loginSigners: Set<NodeID> = []
+    /// The signers whose join token was revoked.
+    private var expelled: Set<NodeID> = []
     private let removed: Set<String>
     private let revokedTokens: Set<String>
 
-    package init(current: ClientAuthority, previous: ClientAuthority? = nil, revocations: ClientRevocations) {
-        self.current = current
-        self.previous = previous
+    /// - Parameter secrets: those of the site or cluster, by generation.
+    package init(signer: ClientSigner, secrets: [ClusterSecret], revocations: ClientRevocations) {
+        self.signer = signer
+        generation = secrets.count - 1
+        legacy = LegacyClientAuthority.accepted(secrets: secrets, revocations: revocations)
         removed = Set(revocations.removed)
         revokedTokens = Set(revocations.tokens)
     }
 
+    /// Sets whose signatures count. Removing a member does not end them, but revoking its join token does.
+    /// - Parameter loginSigners: the present and former trusted members.
+    package mutating func accept(tokenIssuers: Set<NodeID>, loginSigners members: [MemberKey]) {
+        self.tokenIssuers = tokenIssuers
+        loginSigners = Set(members.map(\.node))
+        let valid = members.filter { member in member.invitation.map { !removed.contains("\($0)") } ?? true }
+        expelled = loginSigners.subtracting(valid.map(\.node))
+    }
+
     package func isRemoved(_ key: NodeID) -> Bool { removed.contains("\(key)") }
 
+    private func hasEndedSignatures(of key: NodeID) -> Bool {
+        expelled.contains(key) || removed.contains("\(ClientSigner.revocationID(of: key))")
+    }
+
     /// Returns the login that a request to join gets.
-    package func admit(_ request: ClientJoinRequest, now: Int64) throws(ClientRefusal) -> ClientLogin {
-        guard let grant = current.grant(from: request.grant) else { throw .unknownToken }
-        guard !revokedTokens.contains("\(grant.id)"), !removed.contains("\(grant.id)") else {
-            throw .revokedToken
-        }
+    package func admit(_ request: ClientJoinRequest, now: Int64) throws(ClientRefusal) -> SignedLogin {
+        let (grant, issuer) = try grant(from: request.grant)
+        guard !revokedTokens.contains("\(grant.id)"), !removed.contains("\(grant.id)"),
+            !hasEndedSignatures(of: issuer)
+        else { throw .revokedToken }
         guard now < grant.expires else { throw .expiredToken(expires: grant.expires, now: now) }
         guard now + Self.clockTolerance >= grant.issued else {
             throw .clockBehind(issued: grant.issued, now: now)
@@ -52,15 +75,32 @@ package struct ClientAdmissionRules: Sendable {
             throw .invalidRequest("the request is not signed by the node's key")
         }
         guard !isRemoved(key) else { throw .removed(key) }
-        return ClientLogin(key: key, name: request.name, token: grant.id)
+        let login = ClientLogin(key: key, name: request.name, token: grant.id)
+        return SignedLogin(login, tokenIssuer: issuer, by: signer)
     }
 
-    /// Verifies a bearer token. It does not depend on the time.
-    package func verify(login text: String) throws(ClientRefusal) -> ClientLogin {
-        guard let login = current.login(from: text) ?? previous?.login(from: text) else {
+    private func grant(from text: String) throws(ClientRefusal) -> (ClientGrant, issuer: NodeID) {
+        if let grant = legacy.first?.grant(from: text) { return (grant, signer.key.id) }
+        guard let signed = SignedGrant(parsing: text, for: signer.tag), signed.generation == generation,
+            tokenIssuers.contains(signed.issuer)
+        else { throw .unknownToken }
+        return (signed.grant, signed.issuer)
+    }
+
+    /// Verifies a bearer token, which does not depend on the time. This member signs a login of release 0.6.0 itself.
+    package func verify(login text: String) throws(ClientRefusal) -> SignedLogin {
+        let signed: SignedLogin
+        if let parsed = SignedLogin(parsing: text, for: signer.tag), loginSigners.contains(parsed.signer) {
+            signed = parsed
+        } else if let login = legacy.compactMap({ $0.login(from: text) }).first {
+            signed = SignedLogin(login, tokenIssuer: signer.key.id, by: signer)
+        } else {
             throw .unknownLogin
         }
-        guard !isRemoved(login.key), !removed.contains("\(login.token)") else { throw .removed(login.key) }
-        return login
+        let login = signed.login
+        guard !isRemoved(login.key), !removed.contains("\(login.token)"),
+            ![signed.signer, signed.tokenIssuer].contains(where: hasEndedSignatures)
+        else { throw .removed(login.key) }
+        return signed
     }
 }

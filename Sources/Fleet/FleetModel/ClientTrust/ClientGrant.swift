@@ -1,4 +1,5 @@
 import Gossip
+import Support
 
 /// The permission to enroll client nodes that a client token carries. Times are seconds since 1970.
 package struct ClientGrant: Sendable, Equatable {
@@ -14,5 +15,19 @@ package struct ClientGrant: Sendable, Equatable {
         self.id = id
         self.issued = issued
         self.expires = expires
+    }
+
+    init(from reader: inout WireReader) throws(WireError) {
+        id = try InvitationSerial(from: &reader)
+        issued = try reader.read()
+        expires = try reader.read()
+    }
+
+    var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.write(id.bytes)
+        writer.write(issued)
+        writer.write(expires)
+        return writer.bytes
     }
 }

@@ -6,7 +6,7 @@ package struct ClientJoinRequest: Codable, Sendable, Equatable {
     package static let path = "/api/v1/clients/join"
     package static let byteLimit = 4096
 
-    /// `ClientToken.grant`.
+    /// The grant of one part of the `ClientToken`.
     package var grant: String
     package var key: String
     /// A name that `MemberRecord.isName` accepts.
@@ -16,12 +16,12 @@ package struct ClientJoinRequest: Codable, Sendable, Equatable {
     /// The signature of the grant and the name by `key`, in base64url.
     package var signature: String
 
-    package init(token: ClientToken, key: NodeKey, name: String, dryRun: Bool = false) {
-        grant = token.grant
+    package init(grant: String, key: NodeKey, name: String, dryRun: Bool = false) {
+        self.grant = grant
         self.key = "\(key.id)"
         self.name = name
         self.dryRun = dryRun ? true : nil
-        signature = Base64URL.encode(key.sign(Self.signedBytes(grant: token.grant, name: name)))
+        signature = Base64URL.encode(key.sign(Self.signedBytes(grant: grant, name: name)))
     }
 
     /// The node's key, or nil unless it has signed the request.

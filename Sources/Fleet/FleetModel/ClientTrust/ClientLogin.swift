@@ -1,4 +1,5 @@
 import Gossip
+import Support
 
 /// The facts that a client node's login proves.
 package struct ClientLogin: Sendable, Equatable {
@@ -15,5 +16,18 @@ package struct ClientLogin: Sendable, Equatable {
         self.key = key
         self.name = name
         self.token = token
+    }
+
+    init(from reader: inout WireReader) throws(WireError) {
+        key = try NodeID(from: &reader)
+        token = try InvitationSerial(from: &reader)
+        name = try reader.readText(limit: 63)
+    }
+
+    var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.write(key.bytes + token.bytes)
+        writer.writeText(name)
+        return writer.bytes
     }
 }

@@ -29,17 +29,20 @@ package struct ClientProfile: Codable, Sendable, Equatable {
     package var timeZone: String?
     /// Whether the members are the nodes of an enrolled site, which decides the commands that remedies name.
     package var isEnrolledSite = false
-    /// The tag, the certificate and the login change together when the cluster's keys are rotated.
+    /// Nil if the sender runs release 0.6.0.
+    package var roster: MemberRoster?
+    /// The node's `SignedLogin`. Nil if the sender runs release 0.6.0.
+    package var signedLogin: String?
+    /// The tag, the CA as PEM, and the login of the current `LegacyClientAuthority`. Without one, they are the roster's tag, an
+    /// empty text and `signedLogin`.
     package var tag: ClientTag
-    /// The CA of the members' certificates for `tag.serverName`, as PEM.
     package var certificate: String
-    /// The node's bearer token.
     package var login: String
     /// The key of the member that has sent this profile.
     package var sender: String
     /// Sorted by the bytes of their keys, including the sender.
     package var members: [Member] = []
-    /// The former members, which still have the secret. An address is the last known one, and no member has it now.
+    /// The members that were removed or are not trusted. An address is the last known one, and no member has it now.
     package var removedMembers: [Member] = []
     /// The keys whose rollouts the members accept.
     package var signers: [String] = []
@@ -64,11 +67,14 @@ package struct ClientProfile: Codable, Sendable, Equatable {
         self.setup = setup
     }
 
-    /// 16 bytes that change whenever the profile does, apart from the sender and its copy of the certificate.
+    /// 16 bytes that change whenever the profile does, apart from the sender, its copy of the certificate and the logins.
     package var hash: [UInt8] {
         var hashed = self
         hashed.certificate = ""
         hashed.login = ""
+        hashed.signedLogin = nil
+        // A client node of release 0.6.0 computes the hash without it.
+        if roster?.acceptsLegacy == true { hashed.roster = nil }
         hashed.sender = ""
         hashed.discoveryPort = nil
         return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))

@@ -1,6 +1,7 @@
+import Gossip
 import Support
 
-/// The public name of a `ClientAuthority`, which differs for each site, cluster and key rotation.
+/// The public name by which client nodes ask for the members of a site or cluster.
 package struct ClientTag: Hashable, Sendable, CustomStringConvertible {
     package static let byteCount = 8
 
@@ -11,11 +12,24 @@ package struct ClientTag: Hashable, Sendable, CustomStringConvertible {
         self.bytes = bytes
     }
 
+    package init(cluster: ClusterID) { self.init(hashing: cluster.bytes) }
+
+    /// - Parameter siteID: `SiteRecord.id`.
+    package init(siteID: String) { self.init(hashing: Array(siteID.utf8)) }
+
+    private init(hashing id: [UInt8]) {
+        bytes = Blake2b.hash(Array("edgenode client tag v2".utf8) + id, count: Self.byteCount)
+    }
+
     init(trusted bytes: [UInt8]) { self.bytes = bytes }
+
+    init(from reader: inout WireReader) throws(WireError) {
+        bytes = Array(try reader.readBytes(Self.byteCount))
+    }
 
     package var description: String { Hex.encode(bytes) }
 
-    /// The TLS server name for which members present the authority's certificate. It never resolves.
+    /// The TLS server name for which members present their `ServerIdentity`. It never resolves.
     package var serverName: String { "\(self).clients.edgenode.invalid" }
 }
 

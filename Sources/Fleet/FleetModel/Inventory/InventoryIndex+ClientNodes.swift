@@ -1,3 +1,5 @@
+import Gossip
+
 /// The site list's record of a client token. It has no secret, because the members verify the token themselves.
 package struct ClientTokenRecord: Sendable, Equatable {
     package let id: String
@@ -21,7 +23,7 @@ extension InventoryIndex {
             tokens: Set(fields(of: id, prefix: Self.revokedPrefix).keys))
     }
 
-    /// Returns the names of the removed client nodes by their keys, and `token` for the ID of a token.
+    /// Returns the names of the removed client nodes by their keys, and `token` or `signer` for the ID of one.
     package func removedClientNodes(ofSite id: String) -> [String: String] {
         fields(of: id, prefix: Self.removedPrefix)
     }
@@ -51,6 +53,31 @@ extension InventoryIndex {
     {
         guard field(Self.removedPrefix + key, of: id) == nil else { return Inventory() }
         return setting(fields: [Self.removedPrefix + key: name], of: id, now: now)
+    }
+
+    /// Ends the tokens and logins of signers.
+    /// - Parameter signers: results of `ClientSigner.revocationID`, or `LegacyClientAuthority.revocationID`.
+    package func revoking(clientSigners signers: [InvitationSerial], ofSite id: String, now: Int64)
+        -> Inventory
+    {
+        let names = Set(signers.map { Self.removedPrefix + "\($0)" }).filter { field($0, of: id) == nil }
+        return setting(
+            fields: Dictionary(uniqueKeysWithValues: names.map { ($0, "signer") }), of: id, now: now)
+    }
+
+    /// Returns the authority of release 0.6.0, unless the site does not accept it.
+    package func legacyClientAuthority(ofSite id: String) -> LegacyClientAuthority? {
+        guard let secret = site(id: id).flatMap({ try? ClusterSecret.ofSite($0.secret) }) else { return nil }
+        return LegacyClientAuthority.accepted(secrets: [secret], revocations: clientRevocations(ofSite: id))
+            .first
+    }
+
+    /// Returns the keys of the nodes that have joined a site and are no longer in it, the newest first.
+    package func formerKeys(of site: SiteRecord) -> [NodeID] {
+        let current = Set(site.nodes.map(\.key))
+        let nodes = allMembers(.site(site.id)).values.map(\.value.node).filter { !current.contains($0.key) }
+        return nodes.sorted { ($0.enrolled, $0.key) > ($1.enrolled, $1.key) }
+            .prefix(MemberRoster.limit).compactMap { try? NodeID(parsing: $0.key) }
     }
 
     /// Whether a write removes a client node or revokes a client token.

@@ -1,3 +1,4 @@
+import Gossip
 import Support
 
 /// What an enrolled node learns from the head office. The node derives its default settings from it.
@@ -37,6 +38,10 @@ package struct SiteProfile: Codable, Sendable, Equatable {
     package var removedNodes: [SiteRecord.Node]?
     /// Nil if the head office runs release 0.5.0 or earlier. The node then serves no client nodes.
     package var clientRevocations: ClientRevocations?
+    /// The head office's voucher for this node. Nil if it runs release 0.6.0 or earlier.
+    package var voucher: WireText<Voucher>?
+    /// The keys of the site's former nodes, whose logins stay valid. Unlike `removedNodes`, it has none of an earlier site.
+    package var formerKeys: [WireText<NodeID>]?
 
     package init(site: SiteRecord, secret: String, parents: [String], signers: [String]) {
         (self.site, self.secret, self.parents, self.signers) = (site, secret, parents, signers)
@@ -51,6 +56,9 @@ package struct SiteProfile: Codable, Sendable, Equatable {
         hashed.removedNodes = nil
         // A revocation also changes the receipt. A node may know more of them than a restored head office.
         hashed.clientRevocations = nil
+        // Both follow from `site` and `signers`.
+        hashed.voucher = nil
+        hashed.formerKeys = nil
         return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))
     }
 

@@ -1,3 +1,4 @@
+import FleetModel
 import Glibc
 import Gossip
 import Support
@@ -23,6 +24,12 @@ extension ClusterDirectory {
             keyring.setCarriedMembers(try CarriedMembers(parsing: reader.rest))
         } catch { throw CommandFailure(.badData, "\(rotations) is corrupt: \(error)") }
         return keyring
+    }
+
+    /// Whether the cluster accepts the credentials of `LegacyClientAuthority`, as far as this node knows.
+    package func acceptsLegacyClients() throws(CommandFailure) -> Bool {
+        let revocations = ClientRevocations(try readRevocations())
+        return !LegacyClientAuthority.accepted(secrets: [try readSecret()], revocations: revocations).isEmpty
     }
 
     package func write(_ keyring: ClusterKeyring) throws(CommandFailure) {

@@ -22,6 +22,8 @@ package struct ClusterDirectory: Sendable {
     package var membership: String { path + "/membership" }
     /// The persisted gossip state.
     package var state: String { path + "/state" }
+    /// The record of present and former members that client nodes depend on.
+    package var memberLedger: String { path + "/member-ledger.json" }
     /// The newest revocation list that was created on or copied to this node.
     var revocations: String { path + "/revocations" }
 

@@ -174,23 +174,27 @@ package struct ClusterEnrollment: Sendable {
     /// Returns the ID of a client token, which is revoked like the serial of an invitation.
     /// - Throws: `CommandFailure.usage` if the token belongs to a site or to another cluster.
     package func serial(of token: ClientToken) throws(CommandFailure) -> InvitationSerial {
-        let secrets = try folder.readKeyring(root: try rootKey().first).secrets
-        guard let grant = secrets.compactMap({ ClientAuthority(secret: $0).grant(from: token.grant) }).first
+        let root = try rootKey().first
+        let legacyTags = try folder.readKeyring(root: root).secrets.map {
+            LegacyClientAuthority(secret: $0).tag
+        }
+        guard token.signed?.root == root || token.legacy.map({ legacyTags.contains($0.tag) }) == true,
+            let id = token.id
         else {
             throw CommandFailure(
                 .usage,
                 "the client token belongs to a site or to another cluster; revoke it where it was created")
         }
-        return grant.id
+        return id
     }
 
-    /// Adds a serial or a key to the revocation list, signs the list with the root key and saves it.
-    package func revoke(serial: InvitationSerial?, node: NodeID?) throws(CommandFailure) -> RevocationList {
+    /// Adds serials or a key to the revocation list, signs the list with the root key and saves it.
+    package func revoke(serials: [InvitationSerial], node: NodeID?) throws(CommandFailure) -> RevocationList {
         let (root, first) = try rootKey()
         let last = try folder.readRevocations()
         let list = RevocationList(
             cluster: ClusterID(root: first), number: (last?.number ?? 0) + 1, issued: now(),
-            serials: Set(last?.serials ?? []).union(serial.map { [$0] } ?? []),
+            serials: Set(last?.serials ?? []).union(serials),
             keys: Set(last?.keys ?? []).union(node.map { [$0] } ?? []), root: root)
         try folder.write(list)
         return list

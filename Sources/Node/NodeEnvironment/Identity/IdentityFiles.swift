@@ -172,6 +172,8 @@ package struct IdentityFiles: Sendable {
                 next = saved
                 next.profile = enrollment.profile
                 next.addresses = enrollment.addresses
+                next.trust = enrollment.trust
+                next.signedLogin = enrollment.signedLogin
                 if next == saved { return true }
             } else {
                 try installDowngradeGuard()

@@ -24,7 +24,10 @@ extension NodeSecrets {
         if let enrollment = configuration.enrollment {
             values += [enrollment.login, enrollment.profile.secret]
         }
-        if let profile = configuration.clientProfile { values.append(profile.login) }
+        if let enrollment = configuration.clientEnrollment {
+            let logins = [enrollment.signedLogin, enrollment.profile.signedLogin, enrollment.profile.login]
+            values += logins.compactMap(\.self)
+        }
         return values
     }
 
