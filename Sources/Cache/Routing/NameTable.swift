@@ -52,6 +52,8 @@ package struct NameTable: Sendable, Equatable {
     package var defaultRegistry: Default?
     /// Modules that the node or its parents host.
     package var modules: [ModulePattern] = []
+    /// The patterns of `modules` below which nothing is published. Clients do not treat them as private.
+    package var unpublishedModules: [ModulePattern] = []
     /// The other modules that are private on the node or its parents, such as those from Git.
     package var privateModules: [ModulePattern] = []
     /// Hashes of the names that the caller is not allowed to see, and of those of other cluster members.
@@ -99,6 +101,7 @@ extension NameTable: Codable {
         var hosts: [String]?
         var mirrored: [String]?
         var `private`: [String]?
+        var unpublished: [String]?
     }
 
     private static let version = 1
@@ -150,6 +153,7 @@ extension NameTable: Codable {
         mirrored = try bounded(wire.mirrored ?? []).map { try RegistryHost($0) }
         modules = try bounded(wire.modules).map(glob)
         privateModules = try bounded(wire.private ?? []).map(glob)
+        unpublishedModules = try bounded(wire.unpublished ?? []).map(glob).filter(modules.contains)
         hashed = try bounded(wire.hashed, 64)
     }
 
@@ -171,7 +175,8 @@ extension NameTable: Codable {
             version: Self.version, complete: isComplete, default: name, registries: entries,
             modules: modules.map(\.text), hashed: hashed, hosts: hosts.isEmpty ? nil : hosts.map(\.text),
             mirrored: mirrored.isEmpty ? nil : mirrored.map(\.text),
-            private: privateModules.isEmpty ? nil : privateModules.map(\.text)
+            private: privateModules.isEmpty ? nil : privateModules.map(\.text),
+            unpublished: unpublishedModules.isEmpty ? nil : unpublishedModules.map(\.text)
         ).encode(to: encoder)
     }
 }

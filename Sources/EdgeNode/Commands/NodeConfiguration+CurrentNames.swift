@@ -28,11 +28,12 @@ extension NodeConfiguration {
         return configuration
     }
 
-    /// Makes a newly enrolled node fetch the head office's names if it has not stored them yet.
+    /// Makes a newly enrolled node fetch the head office's names if it has not stored them yet, and a node
+    /// that has just got its first module store that.
     /// - Throws: `CommandFailure.unavailable` if they are still unknown.
     func withHeadOfficeNames() async throws(CommandFailure) -> NodeConfiguration {
-        guard lacksHeadOfficeNames else { return self }
-        _ = await withCurrentNames(for: [])
+        guard lacksHeadOfficeNames || awaitsFirstModule else { return self }
+        if let client = try? NodeClient.forNode(of: self) { _ = await withNames(of: client, for: []) }
         let configuration = withStoredNames()
         try configuration.checkHeadOfficeNames()
         return configuration

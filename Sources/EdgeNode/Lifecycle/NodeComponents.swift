@@ -151,7 +151,10 @@ final class NodeComponents: Sendable {
             hosting.content, configuration, logger: output.logger("webhooks"))
         metrics.webhooks.set { webhooks.counts }
         let names = await NameLearner.open(
-            configuration, key: key.id, cluster: cluster, logger: output.logger("names"))
+            configuration, key: key.id, cluster: cluster, logger: output.logger("names")
+        ) { [replica = hosting.content.hosted] pattern in
+            replica.hasModule { pattern.pattern.matches($0) }
+        }
         let siteNodes = SiteNodes(configuration, link: bandwidth.link)
         let survey =
             siteNodes != nil

@@ -51,7 +51,7 @@ package struct ClientSetupProvider: Sendable {
     /// Returns the provider once it knows the head office's names, for which a new node waits a few seconds.
     /// - Throws: `CommandFailure.unavailable` if they are still unknown.
     package func withParentNames() async throws(CommandFailure) -> ClientSetupProvider {
-        guard configuration.lacksHeadOfficeNames else { return self }
+        guard configuration.lacksHeadOfficeNames || configuration.awaitsFirstModule else { return self }
         var provider = self
         let deadline = ContinuousClock.now + .seconds(5)
         while let names = await fetchNames?() {
@@ -99,6 +99,11 @@ package struct ClientSetupProvider: Sendable {
 
 extension NodeConfiguration {
     package var lacksHeadOfficeNames: Bool { siteProfile != nil && inherited.isUnknown }
+
+    /// Whether a module that is published to this node would change the clients' settings.
+    package var awaitsFirstModule: Bool {
+        go.onlyHosted.contains(where: inherited.unpublishedModules.contains)
+    }
 
     /// - Throws: `CommandFailure.unavailable` if client settings would omit the head office's registries and modules.
     package func checkHeadOfficeNames() throws(CommandFailure) {

@@ -64,7 +64,9 @@ extension NodeConfiguration {
             defaultRegistry: defaultRegistry.flatMap { host in
                 upstreams.contains { $0.host == host || $0.aliases.contains(host) } ? host.text : nil
             },
-            privateModules: privateModules.patterns.filter { isTold(.privateModules($0)) }.map(\.text),
+            privateModules: privateModules.patterns.filter {
+                !inherited.unpublishedModules.contains($0) && isTold(.privateModules($0))
+            }.map(\.text),
             sumDatabases: sumdbs.filter { isTold(.sumDatabase($0)) }.map {
                 .init(name: $0.name, key: $0.key)
             },

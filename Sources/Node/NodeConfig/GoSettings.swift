@@ -15,6 +15,8 @@ package struct GoSettings: Sendable, Equatable {
     package var gitCapacity: Int64 = 10 << 30
     /// The patterns in `go.private`, plus those of private Git sources and of hosted modules.
     package var `private` = ModulePatterns()
+    /// Those of the patterns in `private` that only `[[go.hosted]]` tables have.
+    package private(set) var onlyHosted: [ModulePattern] = []
     package var access = AccessPatterns()
     package var freshFor = Duration.seconds(60)
     package var missFor = Duration.seconds(60)
@@ -63,8 +65,11 @@ extension GoSettings: RebuiltSection {
         gitCapacity = section.read("git_capacity", .size(), or: gitCapacity)
         git = section.list("git").compactMap { Self.readGit($0) }
         hosted = section.list("hosted").compactMap { Self.readHostedModules($0) }
-        let implied =
-            git.filter(\.isPrivate).flatMap(\.modules.patterns) + hosted.flatMap(\.modules.patterns)
+        let fromGit = git.filter(\.isPrivate).flatMap(\.modules.patterns)
+        let reserved = hosted.flatMap(\.modules.patterns)
+        let fromElsewhere = self.private.patterns + fromGit
+        onlyHosted = reserved.filter { !fromElsewhere.contains($0) }
+        let implied = fromGit + reserved
         self.private = ModulePatterns(
             self.private.patterns + implied.filter { !self.private.patterns.contains($0) })
         let tables = section.list("upstream")

@@ -108,6 +108,11 @@ package final class LocalReplica: Sendable {
         memory.withLock { $0.versionLists.versions(of: path, in: $0.state) }.map(HostedGroup.module)
     }
 
+    /// Whether a module with such a path is published. `matches` runs under a lock.
+    package func hasModule(where matches: (String) -> Bool) -> Bool {
+        memory.withLock { $0.versionLists.hasModule(in: $0.state, where: matches) }
+    }
+
     /// Whether this node stores a hosted blob.
     package func holds(_ digest: Digest) -> Bool { memory.withLock { $0.holdings.contains(digest) } }
 

@@ -1,3 +1,4 @@
+import GoModule
 import Gossip
 import HTTPFront
 import Logging
@@ -47,6 +48,8 @@ package final class NameLearner: NameChecker {
         var applied: LearnedNames
         var stored: LearnedNames
         var parents: [ParentNames] = []
+        /// The patterns that only the node's own `[[go.hosted]]` tables make private.
+        var hosted: [ModulePattern] = []
         var haveMembersChanged = false
         /// The encoded names last read from each member's record.
         var announced: [NodeID: [UInt8]] = [:]
@@ -57,6 +60,7 @@ package final class NameLearner: NameChecker {
     let salt: UInt32
     private let files: IdentityFiles
     private let cluster: ClusterRuntime?
+    private let isPublished: @Sendable (ModulePattern) -> Bool
     private let logger: Logger
     private let started = ContinuousClock.now
     private let state: Mutex<State>
@@ -66,8 +70,10 @@ package final class NameLearner: NameChecker {
     private let updates = SingleFlight<Int, Bool>()
 
     /// Reads the stored names. A corrupt file that has no copy is moved aside.
+    /// - Parameter isPublished: returns whether the node hosts a module that matches a pattern.
     package static func open(
-        _ configuration: NodeConfiguration, key: NodeID, cluster: ClusterRuntime?, logger: Logger
+        _ configuration: NodeConfiguration, key: NodeID, cluster: ClusterRuntime?, logger: Logger,
+        isPublished: @escaping @Sendable (ModulePattern) -> Bool
     ) async -> NameLearner {
         let folder = DataDirectory(configuration.node.dataDirectory)
         let files = IdentityFiles(folder, logger: logger)
@@ -83,22 +89,31 @@ package final class NameLearner: NameChecker {
         return NameLearner(
             State(known: known, applied: stored, stored: stored), files: files,
             localHop: RequestChain.Hop(id: key.short, name: configuration.node.shownName),
-            salt: cluster?.nameSalt ?? HashedNames.salt(of: key), cluster: cluster, logger: logger)
+            salt: cluster?.nameSalt ?? HashedNames.salt(of: key), cluster: cluster, isPublished: isPublished,
+            logger: logger)
     }
 
     private init(
         _ state: State, files: IdentityFiles, localHop: RequestChain.Hop, salt: UInt32,
-        cluster: ClusterRuntime?,
+        cluster: ClusterRuntime?, isPublished: @escaping @Sendable (ModulePattern) -> Bool,
         logger: Logger
     ) {
         self.state = Mutex(state)
+        self.isPublished = isPublished
         (self.files, self.localHop, self.salt) = (files, localHop, salt)
         (self.cluster, self.logger) = (cluster, logger)
     }
 
     /// Returns the names of other nodes as they apply to a configuration.
     package func table(for configuration: NodeConfiguration) -> NameTable {
-        state.withLock { $0.known }.table(for: configuration)
+        var known = state.withLock { $0.known }
+        known.unpublished = unpublished(among: configuration.go.onlyHosted)
+        return known.table(for: configuration)
+    }
+
+    private func unpublished(among patterns: [ModulePattern]) -> [String]? {
+        let texts = patterns.filter { !isPublished($0) }.map(\.text)
+        return texts.isEmpty ? nil : texts
     }
 
     /// Like `table(for:)`, after asking the parents unless they were asked within the last second.
@@ -117,6 +132,7 @@ package final class NameLearner: NameChecker {
             }
         }
         state.withLock { state in
+            state.hosted = configuration.go.onlyHosted
             let previous = state.parents
             let tables = state.known.parents
             for names in previous { names.use(client) }
@@ -147,7 +163,8 @@ package final class NameLearner: NameChecker {
         await PeriodicTask.run(every: .seconds(1)) {
             let seen = configurationCount.value
             await update()
-            let hasSources = cluster != nil || state.withLock { !$0.parents.isEmpty }
+            let hasSources =
+                cluster != nil || state.withLock { !$0.parents.isEmpty || $0.known.unpublished != nil }
             if !hasSources, !collect() { _ = try? await configurationCount.wait { $0 != seen } }
         }
     }
@@ -213,7 +230,9 @@ package final class NameLearner: NameChecker {
     private func collect() -> Bool {
         let members = cluster?.gossip.members ?? []
         let refused = Set(cluster?.gossip.refused.map(\.node) ?? [])
+        let unpublished = unpublished(among: state.withLock { $0.hosted })
         return state.withLock { state in
+            state.known.unpublished = unpublished
             for names in state.parents {
                 if let table = names.table { state.known.parents[names.parent.base.description] = table }
             }

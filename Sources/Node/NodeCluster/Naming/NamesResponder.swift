@@ -79,6 +79,7 @@ package struct NamesResponder: Responder {
                 hidden.insert(pattern)
             }
         }
+        shown.unpublishedModules = table.unpublishedModules.filter(shown.modules.contains)
         shown.hashed = HashedNames.merged(table.hashed + [hidden])
         return shown
     }

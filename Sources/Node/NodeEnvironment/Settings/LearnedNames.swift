@@ -1,4 +1,5 @@
 import FoundationEssentials
+import GoModule
 import NodeConfig
 import Routing
 import Support
@@ -13,6 +14,8 @@ package struct LearnedNames: Codable, Sendable, Equatable {
     package var parents: [String: NameTable] = [:]
     /// The hashed names, keyed by the member's public key.
     package var members: [String: HashedNames] = [:]
+    /// The patterns of the node's own `[[go.hosted]]` tables below which nothing is published. Commands read them here.
+    package var unpublished: [String]?
 
     package init() {}
 
@@ -70,6 +73,7 @@ package struct LearnedNames: Codable, Sendable, Equatable {
             merged.modules = merged.modules.followed(by: table.modules)
             merged.privateModules = merged.privateModules.followed(by: table.privateModules)
         }
+        merged.unpublishedModules = unpublishedModules(of: configuration, and: tables)
         // A rule that names an alias would match nothing if the alias were resolved here.
         let inRules = configuration.registriesInRules
         for index in merged.registries.indices {
@@ -82,5 +86,19 @@ package struct LearnedNames: Codable, Sendable, Equatable {
         }
         merged.hashed = hashed.filter { !$0.isEmpty }
         return merged
+    }
+
+    /// Returns the reserved patterns for which no node has a module. An older parent does not tell, so its patterns count as
+    /// published.
+    private func unpublishedModules(of configuration: NodeConfiguration, and tables: [NameTable])
+        -> [ModulePattern]
+    {
+        let own = configuration.go.onlyHosted.filter { unpublished?.contains($0.text) == true }
+        var inUse = Set(configuration.go.private.patterns).subtracting(own)
+        for table in tables {
+            inUse.formUnion(Set(table.modules).subtracting(table.unpublishedModules))
+            inUse.formUnion(table.privateModules)
+        }
+        return own.followed(by: tables.flatMap(\.unpublishedModules)).filter { !inUse.contains($0) }
     }
 }

@@ -48,7 +48,7 @@ extension NodeConfiguration {
     }
 
     /// The modules that are private on this node or on a parent: `go.private`, which includes those from Git and the
-    /// hosted ones. Clients and child nodes get the same patterns.
+    /// hosted ones. Child nodes get the same patterns, and clients all but the unpublished ones.
     package var privateModules: ModulePatterns {
         ModulePatterns(go.private.patterns.followed(by: inherited.modules + inherited.privateModules))
     }
