@@ -124,7 +124,8 @@ final class Acceptor {
         serverContext.metrics.connections.add()
         serverContext.metrics.accepted.add()
         var arrival = AcceptedConnection(
-            descriptor: descriptor, address: address, slot: serverContext.counter.enter(address),
+            descriptor: descriptor, address: address,
+            slot: serverContext.counter.enter(address, descriptor: descriptor),
             came: .now(),
             reader: answers.reader(port: listener.port))
         switch arrival.slot.verdict {

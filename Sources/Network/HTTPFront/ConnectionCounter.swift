@@ -60,11 +60,13 @@ package final class ConnectionCounter: Sendable {
     package func limit(_ limits: HTTPServerLimits) { counts.withLock { $0.limits = limits } }
 
     /// Registers a connection. The caller must release the slot when it closes.
-    package func enter(_ address: SocketAddress?) -> ConnectionSlot {
+    package func enter(_ address: SocketAddress?, descriptor: Int32? = nil) -> ConnectionSlot {
         let key = key(address)
+        let isTurnedAway = descriptor.map(exceedsShareOfLocalUsers) ?? false
         let verdict: Verdict = counts.withLock { counts in
             let held = key.flatMap { counts.perAddress[$0] } ?? 0
-            guard counts.clients < counts.limits.connections, held < counts.limits.connectionsPerAddress
+            guard counts.clients < counts.limits.connections, held < counts.limits.connectionsPerAddress,
+                !isTurnedAway
             else {
                 guard counts.refusedConnections < Self.courtesy else { return .dropped }
                 counts.refusedConnections += 1
@@ -74,6 +76,15 @@ package final class ConnectionCounter: Sendable {
             return .admitted
         }
         return ConnectionSlot(verdict: verdict, address: key, counter: self)
+    }
+
+    /// The kernel is asked for a connection's user only when the server is nearly full.
+    private func exceedsShareOfLocalUsers(_ descriptor: Int32) -> Bool {
+        let isLocalUser = counts.withLock { counts in
+            let share = counts.limits.connections - counts.limits.connections / 4
+            return counts.clients < share ? nil : counts.limits.isLocalUser
+        }
+        return isLocalUser?(descriptor) ?? false
     }
 
     func leave(_ slot: ConnectionSlot) {

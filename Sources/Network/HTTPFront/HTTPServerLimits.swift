@@ -18,6 +18,9 @@ public struct HTTPServerLimits: Sendable {
     public var connectionsPerAddress = 512
     /// Whether `connectionsPerAddress` also applies to loopback.
     public var limitsLoopback = false
+    /// Returns whether a regular user of this machine has opened the connection with this descriptor. Such users do not
+    /// get the last quarter of `connections`.
+    package var isLocalUser: @Sendable (_ descriptor: Int32) -> Bool = { _ in false }
     /// The maximum number of connections that `ConnectionSlot.reserve` takes out of the limits above.
     public var reservedConnections = 16_384
     /// The number of requests after which a connection is closed.

@@ -9,6 +9,11 @@ package enum SocketTable {
     /// Returns the user who owns the socket with these addresses. The kernel can omit a socket while others are
     /// opened or closed, so try again after nil. Blocks.
     package static func owner(local: SocketAddress, remote: SocketAddress) -> uid_t? {
+        switch SocketDiagnostics.find(local: local, remote: remote) {
+        case .owner(let user): return user
+        case .absent: return nil
+        case .unknown: break
+        }
         let ends = zip(spellings(of: local), spellings(of: remote)).map { " \($0) \($1) " }
         return owner(of: ends, in: "/proc/self/net/tcp") ?? owner(of: ends, in: "/proc/self/net/tcp6")
     }

@@ -79,6 +79,7 @@ extension NodeConfiguration {
         front.limits.connectionsPerAddress = limits.connectionsPerAddress
         front.limits.reservedConnections = OpenFilesLimit.reservedConnections(
             besides: limits.connections, files: OpenFilesLimit.current)
+        front.limits.isLocalUser = LocalCaller.isRegularUser
         front.limits.headerBytes = Int(limits.headerSize)
         front.limits.requestBody = limits.requestSize
         front.limits.answerBytes = answerBytes
