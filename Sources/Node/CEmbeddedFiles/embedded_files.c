@@ -42,9 +42,6 @@ static const char *const files[][2] = {
     {"go.sh", (const char[]){
 #embed "scripts/go.sh"
     , 0}},
-    {"guard-modules.awk", (const char[]){
-#embed "scripts/guard-modules.awk"
-    , 0}},
     {"hosts.sh", (const char[]){
 #embed "scripts/hosts.sh"
     , 0}},
@@ -125,6 +122,9 @@ static const char *const files[][2] = {
     , 0}},
     {"uninstall.sh", (const char[]){
 #embed "scripts/uninstall.sh"
+    , 0}},
+    {"without-public-proxies.awk", (const char[]){
+#embed "scripts/without-public-proxies.awk"
     , 0}},
     {"unserved-modules.awk", (const char[]){
 #embed "scripts/unserved-modules.awk"

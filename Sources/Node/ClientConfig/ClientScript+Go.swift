@@ -1,3 +1,4 @@
+import ProxyFront
 import Support
 
 // Sets the go command's variables on a machine without edgenode. `ClientSettings.keep` does the same on a
@@ -29,22 +30,27 @@ extension ClientScript {
             + settings.notes.map(ShellText.comment).joined()
     }
 
+    /// The assignment that `without_public_proxies` in site-go.sh needs.
+    static let publicProxiesVariable =
+        "public_proxies=" + ShellText.quoted(ModuleUpstreams.publicHosts.sorted().joined(separator: " "))
+
     /// Returns the call of the shell function that stores the settings for all users.
     /// - Parameter fallsBack: whether go may fetch a module elsewhere if the nodes do not serve it.
     static func configuringAllUsers(_ settings: ClientSettings, fallsBack: Bool) -> String {
-        // site-go.sh has the same path, and adds each user's earlier proxies after the comma.
-        let guarded = "|file:///etc/edgenode-private-modules,"
-        var fallback = ""
-        if fallsBack { fallback = settings.hasPlainPatterns ? guarded : "|direct" }
-        let standard = fallback == guarded ? ClientSettings.standardProxies : ""
-        let patterns = TerminalText.line(settings.value(of: "GONOSUMDB"))
+        var earlier = ""
+        if fallsBack {
+            earlier = settings.hasPrivateModules ? "|direct" : "|" + ClientSettings.standardProxies
+        }
         let file = [
-            "GOPROXY=" + TerminalText.line(settings.value(of: "GOPROXY")) + fallback + standard,
-            "GONOSUMDB=" + patterns, "GOSUMDB=" + TerminalText.line(settings.value(of: "GOSUMDB")),
+            "GOPROXY=" + TerminalText.line(settings.value(of: "GOPROXY")) + earlier,
+            "GONOSUMDB=" + TerminalText.line(settings.value(of: "GONOSUMDB")),
+            "GOSUMDB=" + TerminalText.line(settings.value(of: "GOSUMDB")),
         ]
+        let fallback = !fallsBack ? "none" : settings.hasPrivateModules ? "private" : "all"
         let arguments = [
-            ClientScript(settings, form: .goEnv).text, file.joined(separator: "\n"), fallback, patterns,
+            ClientScript(settings, form: .goEnv).text, file.joined(separator: "\n"), fallback,
         ]
-        return "configure_go \(arguments.map { ShellText.quoted($0) }.joined(separator: " "))\n"
+        return
+            "\(publicProxiesVariable)\nconfigure_go \(arguments.map { ShellText.quoted($0) }.joined(separator: " "))\n"
     }
 }

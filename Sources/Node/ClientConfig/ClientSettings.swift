@@ -23,18 +23,18 @@ package struct ClientSettings: Sendable {
     package private(set) var notes: [String] = []
     /// The nodes' origins, excluding public proxies that are listed as fallbacks.
     package private(set) var own: [UpstreamOrigin]
-    /// Whether each pattern of private modules is a path without wildcards, except for a final `/*`.
-    let hasPlainPatterns: Bool
+    let hasPrivateModules: Bool
 
     /// - Parameter bases: the nodes' URLs. The go command tries the next one after any error.
     package init(_ metadata: ClientSetupInfo, nodes bases: [String]) {
-        let bases = bases.map { base in String(base.reversed().drop { $0 == "/" }.reversed()) }
-        variables.append(("GOPROXY", bases.joined(separator: "|")))
-
-        hasPlainPatterns = metadata.privateModules.allSatisfy { pattern in
-            let path = pattern.utf8.dropLast(pattern.hasSuffix("/*") ? 2 : 0)
-            return !path.contains { "*?[\\:".utf8.contains($0) }
+        var bases = bases.map { base in String(base.reversed().drop { $0 == "/" }.reversed()) }
+        hasPrivateModules = !metadata.privateModules.isEmpty
+        for base in bases where hasPrivateModules && Self.isPublicProxy(base) {
+            notes.append("\(base) is left out, because go would ask it for your private modules")
+            bases.removeAll { $0 == base }
         }
+        variables.append(("GOPROXY", bases.isEmpty ? "direct" : bases.joined(separator: "|")))
+
         let globs = metadata.privateModules.filter { !$0.hasPrefix("re:") }
         for expression in metadata.privateModules where expression.hasPrefix("re:") {
             notes.append(
@@ -58,14 +58,20 @@ package struct ClientSettings: Sendable {
             variables.append(("GOSUMDB", "off"))
             notes.append("without a checksum database, go cannot download other Go toolchains")
         }
-        own = bases.compactMap { try? UpstreamURL(parsing: $0).origin }
-            .filter { !ModuleUpstreams.publicHosts.contains($0.host) }
+        own = bases.filter { !Self.isPublicProxy($0) }.compactMap { try? UpstreamURL(parsing: $0).origin }
         for node in own where node.scheme == .https {
             // Since release 1.24, go includes the port in the netrc lookup.
             notes.append(
                 "if \(node) requires credentials, add them to ~/.netrc: machine \(node.authority) login NAME password PASSWORD"
                     + (node.authority == node.host ? "" : " (before go 1.24: machine \(node.host) ...)"))
         }
+    }
+
+    /// Whether an entry of `GOPROXY` is a well-known public proxy. go allows an entry without a scheme.
+    package static func isPublicProxy(_ entry: String) -> Bool {
+        let address = entry.firstRange(of: "://").map { entry[$0.upperBound...] } ?? entry[...]
+        let authority = address.prefix { $0 != "/" }.split(separator: "@").last ?? ""
+        return ModuleUpstreams.publicHosts.contains(authority.prefix { $0 != ":" }.lowercased())
     }
 
     /// Makes go bypass a proxy of the client's environment for the nodes. go does not store that setting, so the
@@ -96,7 +102,7 @@ package struct ClientSettings: Sendable {
 
     /// go's own values of the variables that the node's settings replace.
     static let defaults = [("GOPROXY", standardProxies), ("GOSUMDB", "sum.golang.org")]
-    static let standardProxies = "https://proxy.golang.org,direct"
+    package static let standardProxies = "https://proxy.golang.org,direct"
     static let directNote = "go still fetches your other private modules without the node: GONOPROXY="
 
     package func value(of name: String) -> String { variables.first { $0.name == name }?.value ?? "" }

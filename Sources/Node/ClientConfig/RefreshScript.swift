@@ -43,6 +43,7 @@ struct RefreshScript {
             replace='' nodes=''
             \(Self.functions)site_ca_file=\(authority) ca=\(authority) may_extend_ca=\(mayExtend ? "yes" : "''")
             may_scan=\(secure.scansNetwork ? "yes" : "''")
+            \(ClientScript.publicProxiesVariable)
             update_clients() {
             \(ContainerClient.allCases.flatMap(commands).joined(separator: "\n"))
             }

@@ -127,7 +127,8 @@ pull_with_containers_tool() {
 pull_with_go() {
     home=~root
     # The fallback would hide the node's error.
-    proxies=$(cd / && env -i PATH="$PATH" HOME="$home" GOTOOLCHAIN=local go env GOPROXY | sed 's/|file:.*//; s/|direct$//')
+    proxies=$(cd / && env -i PATH="$PATH" HOME="$home" GOTOOLCHAIN=local go env GOPROXY | sed 's/^/GOPROXY=/' |
+        without_public_proxies | sed 's/^GOPROXY=//; s/[,|]direct$//')
     (cd / && timeout 30 env -i PATH="$PATH" HOME="$home" GO111MODULE=on GOTOOLCHAIN=local GOFLAGS=-modcacherw GOCACHE="$scratch/go" \
         GOMODCACHE="$scratch/modules" GOPROXY="$proxies" GONOSUMDB=edgenode.invalid go list -m "edgenode.invalid/check@v0.0.0-$tag")
 }

@@ -53,7 +53,8 @@ finish_refresh() {
     claimed=$claimed$(GONE=$gone awk -F / 'NF < 4 || $(NF - 2) != "certs.d" || !index(ENVIRON["GONE"], " " $(NF - 1) " ")' "$state/clients/$1")$nl
     finish "$1" prune
 }
-# with_go_patterns FILE_TEXT: prints go's environment file with the new patterns in place of the earlier ones.
+# with_go_patterns FILE_TEXT: prints go's environment file with the new patterns in place of the earlier ones,
+# and without public proxies if there are any patterns.
 with_go_patterns() {
     printf '%s\n' "$1" | EARLIER=,$earlier_patterns,$patterns, PATTERNS=$patterns awk '
         /^GONOSUMDB=/ {
@@ -62,12 +63,11 @@ with_go_patterns() {
             for (i = 1; i <= count; i++) if (!index(ENVIRON["EARLIER"], "," own[i] ",")) list = list (list == "" ? "" : ",") own[i]
             $0 = "GONOSUMDB=" list
         }
-        { print }'
+        { print }' | if [ "$patterns" ]; then without_public_proxies; else cat; fi
 }
 # Updates the file for future users, and lists the current ones in $pending_go, below the patterns that their files may have.
 update_go() {
     [ "$patterns" != "$(field go "$applied" | paste -s -d , -)" ] && uses_relay go || return 0
-    [ ! -d "$go_guard" ] || guard_modules "$patterns"
     store "$pending_go" "$earlier_patterns$nl$(go_users)" || refuse "cannot write $pending_go"
     put /etc/skel/.config/go/env "$(with_go_patterns "$(cat "$state/written/etc/skel/.config/go/env")")"
     finish go

@@ -6,8 +6,6 @@
 
 # sudo drops the usual location of go from the path.
 PATH=$PATH:/usr/local/go/bin
-# ClientScript+Go.swift has the same path.
-go_guard=/etc/edgenode-private-modules
 unreadable_go_env='its file .config/go/env is not a regular file of at most 32 KiB that can be read within 5 s'
 # Prints go's environment file of $user. Returns 75 after a timeout.
 read_go_env() {
@@ -43,21 +41,14 @@ own_go_env() {
         END { if ("GONOPROXY" in original && !("GONOPROXY" in present)) print original["GONOPROXY"] }
     ' part=original "$1" part=written "$2" part=current -
 }
-# guard_modules PATTERNS: keeps these modules from the proxies that follow $go_guard in GOPROXY. go continues after a comma
-# only if a file does not exist, and a path below a regular file causes another error.
-guard_modules() {
-    printf '%s\n' "$1" | tr , '\n' | awk "$(cat guard-modules.awk)" | while read -r path; do
-        path=$root$go_guard$path
-        [ -f "$path" ] || { mkdir -p "${path%/*}" 2>/dev/null || continue; rm -rf "$path" && : >"$path"; }
-    done
-}
-# configure_go SCRIPT FILE FALLBACK PATTERNS: runs SCRIPT as root and as each regular user. FILE has the settings for future
-# users. FALLBACK follows the nodes in GOPROXY. If it ends with a comma, the user's earlier proxies follow it.
+# go has one list of proxies for all modules, and would name a private one to a public proxy after any error of the nodes.
+without_public_proxies() { hosts=${public_proxies-} awk "$(cat without-public-proxies.awk)"; }
+# configure_go SCRIPT FILE FALLBACK: runs SCRIPT as root and as each regular user. FILE has the settings for future users.
+# FALLBACK says which of a user's earlier proxies follow the nodes in GOPROXY: all, the private ones, or none.
 configure_go() {
     command -v go >/dev/null || return 0
     echo go:
     configured="${configured-} go" go_fallback=$3
-    case $3 in *,) rm -rf "$root$go_guard" && mkdir -p "$root$go_guard" && guard_modules "$4" ;; esac
     if [ -z "$root" ] && make_state && mkdir -p "$state/go"; then configure_go_users "$1"; fi
     put /etc/skel/.config/go/env "$2"
     finish go prune
@@ -81,7 +72,11 @@ configure_go_user() {
     copies=$state/go/$user
     mkdir -p "$copies" && write_lines "$copies/original" "$(own_go_env)" || return
     own=$(sed -n 's/^GOPROXY=//p' "$copies/original" | tail -n 1)
-    case $go_fallback in *,) fallback=$go_fallback${own:-https://proxy.golang.org,direct} ;; *) fallback=$go_fallback ;; esac
+    fallback="|${own:-https://proxy.golang.org,direct}"
+    case $go_fallback in
+        private) fallback=$(printf 'GOPROXY=%s\n' "${fallback#|}" | without_public_proxies | sed 's/^GOPROXY=/|/; s/^|$//') ;;
+        none) fallback='' ;;
+    esac
     # GONOPROXY=none would override a GOPRIVATE that the user's shell exports.
     notes=$(printf '%s\n' "$fallback" | edit_go_env 30 "read -r fallback; $go_script"'[ $? = 0 ] && go env -w "GOPROXY=$(go env GOPROXY)$fallback" &&
         { [ "$(go env GOPRIVATE)$(go env GONOPROXY)" != none ] || go env -u GONOPROXY; }')

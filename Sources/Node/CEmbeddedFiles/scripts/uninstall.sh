@@ -11,7 +11,8 @@
 [ "$root" ] || [ ! -d "$relay_dir" ] || lock_settings
 set_hosts '' ' # edgenode$'
 restore_go
-rm -rf "$root$go_guard"
+# The scripts of releases up to 0.6.0 created this directory.
+rm -rf "$root/etc/edgenode-private-modules"
 for record in "$state/clients"/*; do [ ! -f "$record" ] || finish "${record##*/}" prune; done
 for directory in /etc/edgenode-ca /usr/local/share/ca-certificates; do
     [ ! -d "$state/written$directory" ] || { update_trust --fresh && break; }
