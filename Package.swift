@@ -361,7 +361,8 @@ let node: [Target] = [
     library(
         "ContainerdConfig", ["Support", "Upstream", "Access", "Logging", "NodeConfig", "Problems"], compact),
     library(
-        "ClientProxy", ["Support", "CLinux", "HTTPFront", "Upstream", "NodeConfig", "NIOCore"], compact),
+        "ClientProxy", ["Support", "CLinux", "HTTPFront", "Upstream", "NodeConfig", "GoModule", "NIOCore"],
+        compact),
     library("NodeLogging", ["Support", "Problems", "PullThrough", "NodeConfig", "Logging"]),
     library(
         "NodeCluster",

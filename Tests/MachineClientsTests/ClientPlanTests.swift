@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Support
 import Testing
 
@@ -26,7 +27,7 @@ struct ClientPlanTests {
         let plan = ClientPlan(configuring: machine)
         var texts: [String: String] = [:]
         for change in FileChanges(plan, on: machine).changes {
-            let lines = MarkedText.lines(of: change.wanted ?? []).filter { !$0.hasPrefix("# ") }
+            let lines = MarkedText.lines(of: change.change?.wanted ?? Data()).filter { !$0.hasPrefix("# ") }
             texts[change.path] = lines.joined(separator: "\n")
         }
         return (plan, texts)

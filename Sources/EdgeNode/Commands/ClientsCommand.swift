@@ -11,6 +11,7 @@ struct ClientsCommand: AsyncParsableCommand {
         commandName: "clients", abstract: "Configure or restore the clients on this machine.",
         subcommands: [
             Configure.self, Restore.self, Update.self, ClientProxyCommand.self, ClientHostsCommand.self,
+            UserJob.self,
         ])
 
     struct Configure: AsyncParsableCommand {
@@ -85,6 +86,17 @@ struct ClientsCommand: AsyncParsableCommand {
             // The node reports these problems, so the unit does not fail for them.
             for problem in report.problems { Terminal.printError("edgenode: \(problem)") }
         }
+    }
+
+    /// Run by the other commands, once for each job on a user's files.
+    struct UserJob: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "user-job", abstract: "Read or write one user's client settings.",
+            shouldDisplay: false)
+
+        @Argument(help: "The kind of job. Standard input has the rest.") var name: String
+
+        func run() throws { try UserJobs.serve(name) }
     }
 }
 

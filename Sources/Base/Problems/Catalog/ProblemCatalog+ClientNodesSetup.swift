@@ -3,7 +3,7 @@ extension ProblemCatalog {
         title: "Clients on the node's machine",
         codes: [
             .localRestartPending, .localClientUnconfigured, .localClientUnsupported, .localPullFailed,
-            .localCommandFailed, .localClientsOutdated, .localRestoreFailed,
+            .localCommandFailed, .localClientsOutdated, .localRestoreFailed, .localUserSkipped,
         ])
 }
 
@@ -20,6 +20,12 @@ extension ProblemCode {
         summary: "a client on the node's machine could not be configured",
         text: "{subject} is not fully configured: {reason}",
         remedy: "fix that cause, then run on that machine: sudo edgenode clients configure")
+
+    package static let localUserSkipped = ProblemCode(
+        "local_user_skipped", .warning,
+        summary: "a user's client settings on the node's machine cannot be read or written",
+        text: "the {client} settings of the user {subject} do not follow the node, because {reason}",
+        remedy: "repair or remove that file, then run on that machine: sudo edgenode clients configure")
 
     package static let localClientUnsupported = ProblemCode(
         "local_client_unsupported", .warning,

@@ -29,6 +29,8 @@ package enum ChildProcess {
         package var arguments: [String]
         /// The standard input, at most 4 KiB.
         package var input: [UInt8] = []
+        /// The descriptor of a file that is the standard input instead of `input`.
+        package var inputFile: Int32?
         /// The environment, or nil to inherit the node's.
         package var environment: [String: String]?
         package var time: Duration
@@ -138,7 +140,7 @@ package enum ChildProcess {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_adddup2(&actions, stdin, 0)
+        posix_spawn_file_actions_adddup2(&actions, invocation.inputFile ?? stdin, 0)
         posix_spawn_file_actions_adddup2(&actions, stdout, 1)
         posix_spawn_file_actions_adddup2(&actions, stderr, 2)
         var attributes = posix_spawnattr_t()

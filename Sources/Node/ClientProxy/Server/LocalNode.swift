@@ -26,6 +26,17 @@ final class LocalNode: Sendable {
 
     init(log: @escaping @Sendable (String) -> Void) { self.log = log }
 
+    /// The mirror's response without the node. 404 is the only status after which all clients, go included, try their
+    /// next source without repeating the request.
+    static func unavailableResponse(hasBody: Bool) -> String {
+        let text = "The edgenode service of this machine is not running; see: systemctl status edgenode\n"
+        let fields = [
+            "HTTP/1.1 404 Not Found", "Content-Type: text/plain; charset=utf-8", "Cache-Control: no-store",
+            "Content-Length: \(text.utf8.count)", "Connection: close",
+        ]
+        return fields.joined(separator: "\r\n") + "\r\n\r\n" + (hasBody ? text : "")
+    }
+
     /// Returns a connection that is ready for a client's requests.
     func connect(_ settings: ProxySettings) -> StreamSocket? { open(settings, request: Self.healthRequest) }
 

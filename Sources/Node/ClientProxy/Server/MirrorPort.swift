@@ -9,34 +9,35 @@ struct MirrorPort: Sendable {
     private static let requestTimeout = Duration.seconds(30)
     /// This is long enough for one lost SYN packet.
     private static let relayTimeout = Duration.milliseconds(1300)
-    private static let unavailable =
-        "The edgenode service of this machine is not running; see: systemctl status edgenode\n"
 
     let node: LocalNode
+    let settingsPath: String
     let relayNodesPath: String
+    let searches = ModuleSearches()
 
     /// Blocks until the connection has ended.
-    func serve(_ client: StreamSocket, _ settings: ProxySettings?) {
+    /// - Parameter user: the owner of the client's socket.
+    func serve(_ client: StreamSocket, of user: UInt32?, _ settings: ProxySettings?) {
         guard let input = try? client.peek(until: .now + Self.requestTimeout) else { return }
-        if input.first == Self.tlsHandshake {
+        guard input.first != Self.tlsHandshake else {
             // podman tries TLS first at the mirror's IP address, and uses plain HTTP when the connection is closed.
             if input.contains(Self.relayServerName) { relay(client) }
-        } else if let settings, let server = node.connect(settings) {
-            SocketPump.run(client: client, server: server) { node.isHung(settings) }
-        } else {
-            refuse(client)
+            return
         }
-    }
-
-    /// 404 is the only status after which all clients, go included, try their next source without repeating the request.
-    private func refuse(_ client: StreamSocket) {
-        guard let head = try? client.readHead(until: .now + Self.requestTimeout) else { return }
-        let fields = [
-            "HTTP/1.1 404 Not Found", "Content-Type: text/plain; charset=utf-8", "Cache-Control: no-store",
-            "Content-Length: \(Self.unavailable.utf8.count)", "Connection: close",
-        ]
-        let body = head.starts(with: "HEAD ".utf8) ? "" : Self.unavailable
-        client.finish(with: fields.joined(separator: "\r\n") + "\r\n\r\n" + body, until: .now + .seconds(2))
+        guard var head = try? client.readHead(until: .now + Self.requestTimeout) else { return }
+        if settings?.go != nil {
+            var modules = ModuleRelay(
+                client, of: user, node: node, searches: searches, settingsPath: settingsPath)
+            guard let other = modules.run(from: head) else { return }
+            head = other
+        }
+        guard let settings, let server = node.connect(settings),
+            (try? server.write(head, until: .now + Self.requestTimeout)) != nil
+        else {
+            let response = LocalNode.unavailableResponse(hasBody: !head.starts(with: "HEAD ".utf8))
+            return client.finish(with: response, until: .now + .seconds(2))
+        }
+        SocketPump.run(client: client, server: server) { node.isHung(settings) }
     }
 
     /// Serves a daemon that still runs with the client script's settings, and so expects a site's node behind TLS.

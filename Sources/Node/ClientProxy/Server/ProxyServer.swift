@@ -19,16 +19,22 @@ package final class ProxyServer: Sendable {
         }
     }
 
-    /// The callers have separate limits, so that no local user can use up the connections of dockerd.
+    /// The callers have separate limits, so that no local user can use up the connections of root or of another user.
     private enum Pool: Hashable {
-        case mirror
+        /// One user's connections to the mirror. The user is nil if the kernel does not name one.
+        case mirror(uid_t?)
+        /// Those of all users but root. One person can have many user IDs, as with rootless containers.
+        case mirrorOfUsers
         case docker(DockerPort.Caller)
+
+        var limit: Int {
+            if case .mirror(let user) = self, user != 0 { 256 } else { 512 }
+        }
     }
 
     /// The descriptors are in the order of the socket unit's `ListenStream` lines (sd_listen_fds(3)).
     private static let mirrorListener: Int32 = 3
     private static let dockerListener: Int32 = 4
-    private static let connectionsPerPool = 512
     /// systemd starts the process again for the next connection, with the program that is installed then.
     private static let idleTimeout = Duration.seconds(60)
 
@@ -40,7 +46,7 @@ package final class ProxyServer: Sendable {
     package init(files: Files, secrets: ProxySecrets, log: @escaping @Sendable (String) -> Void) {
         let node = LocalNode(log: log)
         self.files = files
-        mirror = MirrorPort(node: node, relayNodesPath: files.relayNodes)
+        mirror = MirrorPort(node: node, settingsPath: files.settings, relayNodesPath: files.relayNodes)
         docker = DockerPort(node: node, secrets: secrets, certificatesDirectory: files.certificates)
     }
 
@@ -51,7 +57,7 @@ package final class ProxyServer: Sendable {
         while true {
             var events = listeners.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
             let hasEvents = StreamSocket.wait(for: &events, until: .now + Self.idleTimeout)
-            if !hasEvents, connections.withLock({ $0.values.allSatisfy { $0 == 0 } }) { return }
+            if !hasEvents, connections.withLock({ $0.isEmpty }) { return }
             for event in events where event.revents != 0 { accept(from: event.fd) }
         }
     }
@@ -67,9 +73,11 @@ package final class ProxyServer: Sendable {
         let settings = ProxySettings.read(from: files.settings)
         if listener == Self.mirrorListener {
             HostsEntries.noteUse()
-            start(in: .mirror) { [mirror] in mirror.serve(client, settings) }
+            let user = client.peerOwner
+            let pools: [Pool] = user == 0 ? [.mirror(user)] : [.mirror(user), .mirrorOfUsers]
+            start(in: pools) { [mirror] in mirror.serve(client, of: user, settings) }
         } else if let caller = Self.caller(client, settings) {
-            start(in: .docker(caller)) { [docker] in docker.serve(client, for: caller, settings) }
+            start(in: [.docker(caller)]) { [docker] in docker.serve(client, for: caller, settings) }
         } else {
             client.finish(with: DockerPort.refusal("403 This proxy serves only dockerd"), until: .now)
         }
@@ -81,15 +89,19 @@ package final class ProxyServer: Sendable {
         return owner == settings?.nodeUser ? .node : nil
     }
 
-    /// Runs `work` on a new thread. If the pool is full, `work` is released, which closes its connection.
-    private func start(in pool: Pool, _ work: @escaping @Sendable () -> Void) {
-        @Sendable func release() { connections.withLock { $0[pool, default: 0] -= 1 } }
-
-        let count = connections.withLock { connections in
-            connections[pool, default: 0] += 1
-            return connections[pool, default: 0]
+    /// Runs `work` on a new thread. If a pool is full, `work` is released, which closes its connection.
+    private func start(in pools: [Pool], _ work: @escaping @Sendable () -> Void) {
+        @Sendable func release() {
+            connections.withLock { counts in
+                for pool in pools { counts[pool] = counts[pool].flatMap { $0 > 1 ? $0 - 1 : nil } }
+            }
         }
-        guard count <= Self.connectionsPerPool else { return release() }
+
+        let hasRoom = connections.withLock { counts in
+            for pool in pools { counts[pool, default: 0] += 1 }
+            return pools.allSatisfy { counts[$0, default: 0] <= $0.limit }
+        }
+        guard hasRoom else { return release() }
         let thread = try? Thread(name: "proxy") {
             work()
             release()

@@ -23,6 +23,8 @@ package struct ProxySettings: Codable, Equatable, Sendable {
     package var insecureNetworks: [String] = []
     /// The host names whose addresses are kept in /etc/hosts.
     package var offlineHosts: [String] = []
+    /// Nil unless the site has private modules.
+    package var go: ModuleFallback?
 
     package init(node: String, nodeUser: UInt32) {
         self.node = node

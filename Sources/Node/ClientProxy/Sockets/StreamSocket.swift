@@ -26,7 +26,7 @@ struct StreamSocket: Sendable {
         }
     }
 
-    private static let messageLimit = 16 << 10
+    private static let messageLimit = 64 << 10
     /// The delay before the next address is tried beside the earlier ones (RFC 8305).
     private static let attemptDelay = Duration.milliseconds(250)
 
@@ -92,9 +92,9 @@ struct StreamSocket: Sendable {
 
     /// The user who owns the other end, or nil if that is not an open socket on this machine.
     var peerOwner: uid_t? {
-        guard let local = address(from: getsockname), let peer = address(from: getpeername) else {
-            return nil
-        }
+        guard let local = SocketAddress(of: descriptor, from: getsockname),
+            let peer = SocketAddress(of: descriptor, from: getpeername)
+        else { return nil }
         for _ in 1...3 {
             if let owner = SocketTable.owner(local: peer, remote: local) { return owner }
         }
@@ -106,20 +106,37 @@ struct StreamSocket: Sendable {
         while true {
             if let owner = peerOwner { return owner }
             guard ContinuousClock.now < deadline else { throw .timeout }
-            usleep(20_000)
+            usleep(5_000)
         }
     }
 
     func write(_ text: String, until deadline: Deadline) throws(Failure) {
-        var rest = Array(text.utf8)
+        try write(Array(text.utf8), until: deadline)
+    }
+
+    func write(_ bytes: [UInt8], until deadline: Deadline) throws(Failure) {
+        var rest = bytes[...]
         while !rest.isEmpty {
-            let count = send(descriptor, rest, rest.count, Int32(MSG_NOSIGNAL))
+            let count = rest.withUnsafeBytes {
+                send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))
+            }
             if count >= 0 {
                 rest.removeFirst(count)
             } else {
                 try retry(after: POLLOUT, until: deadline)
             }
         }
+    }
+
+    /// Returns whether input has arrived or the connection has ended.
+    func waitForInput(until deadline: Deadline) -> Bool {
+        var events = [pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)]
+        return Self.wait(for: &events, until: deadline)
+    }
+
+    /// Waits for input, and returns some of it.
+    func receive(until deadline: Deadline) throws(Failure) -> [UInt8] {
+        try receive(upTo: 64 << 10, flags: 0, until: deadline)
     }
 
     /// Waits for input, and returns its beginning without consuming it.
@@ -192,25 +209,6 @@ struct StreamSocket: Sendable {
         var code: Int32 = 0
         var size = socklen_t(MemoryLayout<Int32>.size)
         return getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size) == 0 ? code : errno
-    }
-
-    private func address(
-        from call: (Int32, UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<socklen_t>) -> Int32
-    ) -> SocketAddress? {
-        var storage = sockaddr_storage()
-        var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
-        return withUnsafeMutablePointer(to: &storage) { pointer in
-            guard
-                pointer.withMemoryRebound(to: sockaddr.self, capacity: 1, { call(descriptor, $0, &size) })
-                    == 0
-            else { return nil }
-            let bytes = UnsafeRawPointer(pointer)
-            return switch Int32(pointer.pointee.ss_family) {
-            case AF_INET: SocketAddress(bytes.load(as: sockaddr_in.self))
-            case AF_INET6: SocketAddress(bytes.load(as: sockaddr_in6.self))
-            default: nil
-            }
-        }
     }
 }
 

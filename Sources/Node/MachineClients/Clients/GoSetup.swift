@@ -1,3 +1,5 @@
+import ClientConfig
+import ClientProxy
 import Glibc
 import ProxyFront
 import Support
@@ -5,63 +7,113 @@ import Upstream
 
 /// Puts the node before each user's public module proxy. go has no system-wide file that survives an upgrade.
 ///
-/// `GOPRIVATE`, `GONOPROXY` and `GOSUMDB` stay as they are. go has one list of proxies for all modules, so a private
-/// module that it asked the node for would be named to the public proxy whenever the node is down.
+/// `GOPRIVATE`, `GONOPROXY` and `GOSUMDB` stay as they are. go has one list of proxies for all modules, so with private
+/// modules the node replaces the public proxies, and `ModuleFallback` keeps them for the public modules.
 struct GoSetup {
-    private static let standardProxies = "https://proxy.golang.org,direct"
+    /// What applies to a user who has no setting.
+    struct Defaults: Codable {
+        /// The lines of go.env, in which a distribution may change go's defaults.
+        let variables: [UInt8]
+        /// The patterns that the system's shell profiles assign to `GOPRIVATE`, or nil if one computes the value.
+        let exported: [String]?
+    }
+
     private static let userProfiles = [
         ".profile", ".bash_profile", ".bashrc", ".zshenv", ".zprofile", ".zshrc",
     ]
 
     let machine: Machine
 
-    func add(to plan: inout ClientPlan) {
-        // A distribution may change go's default in this file.
+    var defaults: Defaults {
         let goRoot = machine.program("go").map { $0 + "/../../go.env" }
-        let defaults = VariableFile(goRoot.flatMap { try? machine.read($0) } ?? [])
         let profiles =
             ["/etc/environment", "/etc/profile"]
             + ((try? machine.files(in: "/etc/profile.d", suffix: ".sh")) ?? [])
-        let exported = exportedPatterns(in: profiles, as: nil)
-        let futureUsers: [Account?] = machine.root.exists(Machine.futureUsersHome) ? [nil] : []
-        for account in machine.accounts.map(Optional.some) + futureUsers {
-            do throws(SettingsError) {
-                try add(account, defaults: defaults, exported: exported, to: &plan)
-            } catch {
-                plan.notes.append("go of \(Self.name(of: account)) does not use the node, because \(error)")
-            }
+        return Defaults(
+            variables: goRoot.flatMap { try? machine.read($0) } ?? [],
+            exported: exportedPatterns(in: profiles))
+    }
+
+    /// Plans the settings of the users who are created later.
+    /// - Parameter checksRoot: whether root's go uses the node.
+    func add(checksRoot: Bool, to plan: inout ClientPlan) {
+        if checksRoot { plan.checks.append(.init(tool: .go, client: .go, registry: nil)) }
+        guard machine.root.exists(Machine.futureUsersHome) else { return }
+        do throws(SettingsError) {
+            try add(home: Machine.futureUsersHome, of: "future users", defaults: defaults, to: &plan)
+        } catch {
+            plan.notes.append("go of future users does not use the node, because \(error)")
         }
     }
 
-    /// - Parameter account: nil for the users who are created later.
-    private func add(
-        _ account: Account?, defaults: VariableFile, exported: [String]?, to plan: inout ClientPlan
-    )
-        throws(SettingsError)
+    /// Plans a user's settings. Runs in the user's process.
+    /// - Returns: the public proxy that the node precedes or replaces, or nil if the user's go does not use the node.
+    func add(_ account: Account, defaults: Defaults, to plan: inout ClientPlan) throws(SettingsError)
+        -> String?
     {
-        if let account, try !ownsHome(account) { return }
-        let home = account?.home ?? Machine.futureUsersHome
-        let path = home + Machine.goSettingsPath
-        let file = VariableFile(try machine.read(path, as: account) ?? [])
-        func value(_ name: String) -> String? {
-            [file[name], defaults[name]].compactMap(\.self).first { !$0.isEmpty }
-        }
-        let who = Self.name(of: account)
+        // Accounts of services often have no home, or one that belongs to root.
+        guard machine.root.status(of: account.home)?.st_uid == geteuid() else { return nil }
+        return try add(home: account.home, of: "the user \(account.name)", defaults: defaults, to: &plan)
+    }
 
-        let proxies = value("GOPROXY") ?? Self.standardProxies
-        guard Self.startsWithPublicProxy(proxies) else {
+    /// Returns the settings with which the local proxy stands in for the public proxies, or nil if go still has those.
+    /// - Parameter userProxies: the results of `add` for the users, by their IDs.
+    func fallback(userProxies: [uid_t: String]) -> ModuleFallback? {
+        guard machine.clients.contains(.go), !machine.facts.confidentialModules.isEmpty else { return nil }
+        var unused = ClientPlan()
+        let proxy = try? add(home: Machine.futureUsersHome, of: "", defaults: defaults, to: &unused)
+        return ModuleFallback(
+            privateModules: machine.facts.confidentialModules, proxy: proxy,
+            userProxies: userProxies.compactMapValues(Self.publicProxy))
+    }
+
+    @discardableResult
+    private func add(home: String, of who: String, defaults: Defaults, to plan: inout ClientPlan)
+        throws(SettingsError) -> String?
+    {
+        let path = home + Machine.goSettingsPath
+        let files = [VariableFile(try machine.read(path) ?? []), VariableFile(defaults.variables)]
+        func value(_ name: String) -> String? { files.compactMap { $0[name] }.first { !$0.isEmpty } }
+
+        let mirror = "\(machine.mirror)"
+        let present = value("GOPROXY") ?? ClientSettings.standardProxies
+        // The file may be a copy of one that edgenode has written.
+        let proxies = present.removing(prefix: mirror + "|").map { String($0) } ?? present
+        guard let proxy = Self.publicProxy(String(proxies.prefix { $0 != "," && $0 != "|" })) else {
             // The node would pass on names that only the user's own proxy has seen so far.
-            return plan.notes.append(
+            plan.notes.append(
                 "go of \(who) keeps its own GOPROXY and does not use the node; to use it, remove that setting "
                     + "(go env -u GOPROXY) and run this again")
+            return nil
         }
-        // After a bar, go tries the next proxy whatever the error.
-        let mirror = "\(machine.mirror)"
-        plan.edit(
-            path, .variable(name: "GOPROXY", value: "\(mirror)|\(proxies)", added: [mirror]), for: .go,
-            as: account)
-        if account?.user == 0 { plan.checks.append(.init(tool: .go, client: .go, registry: nil)) }
+        plan.edit(path, .variable(name: "GOPROXY", value: list(with: proxies), added: [mirror]), for: .go)
+        addUnchecked(in: home, of: who, exported: defaults.exported, value: value, to: &plan)
+        return proxy
+    }
 
+    /// Returns `GOPROXY` with the node. After a bar, go tries the next entry whatever the error, and after a comma only if
+    /// the module was not found.
+    private func list(with proxies: String) -> String {
+        guard !machine.facts.confidentialModules.isEmpty else { return "\(machine.mirror)|\(proxies)" }
+        var others = ""
+        var rest = proxies[...]
+        while !rest.isEmpty {
+            let entry = rest.prefix { $0 != "," && $0 != "|" }
+            let withSeparator = rest.prefix(entry.count + 1)
+            if !ClientSettings.isPublicProxy(TextDecoding.trimmed(entry)) { others += withSeparator }
+            rest = rest.dropFirst(withSeparator.count)
+        }
+        others = others.trimmed { $0 == "," || $0 == "|" }
+        // Without the local proxy, nothing answers while the node is stopped.
+        let separator = machine.mirror == Machine.socketMirror ? "," : "|"
+        return "\(machine.mirror)" + (others.isEmpty ? "" : separator + others)
+    }
+
+    /// Adds the site's private modules to `GONOSUMDB`.
+    private func addUnchecked(
+        in home: String, of who: String, exported: [String]?, value: (String) -> String?,
+        to plan: inout ClientPlan
+    ) {
         let direct = Self.patterns(in: value("GONOPROXY") ?? value("GOPRIVATE") ?? "")
         let bypassing = machine.facts.privateModules.filter { Self.covers(direct, $0) }
         if !bypassing.isEmpty {
@@ -75,7 +127,7 @@ struct GoSetup {
         guard !missing.isEmpty else { return }
         if value("GONOSUMDB") == nil {
             // Once GONOSUMDB is set, go no longer derives it from a GOPRIVATE in the environment.
-            let own = exportedPatterns(in: Self.userProfiles.map { "\(home)/\($0)" }, as: account)
+            let own = exportedPatterns(in: Self.userProfiles.map { "\(home)/\($0)" })
             guard let exported, let own else {
                 return plan.notes.append(
                     "a shell profile of \(who) computes GOPRIVATE, so GONOSUMDB was not set; add \(missing.joined(separator: ",")) to it by hand"
@@ -88,20 +140,15 @@ struct GoSetup {
         }
         let added = missing.filter { !unchecked.contains($0) }
         let list = (unchecked + added).joined(separator: ",")
-        plan.edit(path, .variable(name: "GONOSUMDB", value: list, added: added), for: .go, as: account)
-    }
-
-    /// Accounts of services often have no home, or one that belongs to root.
-    private func ownsHome(_ account: Account) throws(SettingsError) -> Bool {
-        let owner = try machine.access.perform(as: account) { $0.status(of: account.home)?.st_uid }
-        return owner == (geteuid() == 0 ? account.user : geteuid())
+        plan.edit(
+            home + Machine.goSettingsPath, .variable(name: "GONOSUMDB", value: list, added: added), for: .go)
     }
 
     /// Returns the patterns that shell profiles assign to `GOPRIVATE`, or nil if one computes the value.
-    private func exportedPatterns(in profiles: [String], as account: Account?) -> [String]? {
+    private func exportedPatterns(in profiles: [String]) -> [String]? {
         var patterns: [String] = []
         for path in profiles {
-            for line in MarkedText.lines(of: (try? machine.read(path, as: account)) ?? []) {
+            for line in MarkedText.lines(of: (try? machine.read(path)) ?? []) {
                 let statement = line.prefix { $0 != "#" }
                 guard let name = statement.firstRange(of: "GOPRIVATE=") else { continue }
                 let word = statement[name.upperBound...].prefix { !$0.isWhitespace && $0 != ";" }
@@ -112,14 +159,14 @@ struct GoSetup {
         return patterns
     }
 
-    private static func name(of account: Account?) -> String {
-        account.map { "the user \($0.name)" } ?? "future users"
-    }
-
-    private static func startsWithPublicProxy(_ proxies: String) -> Bool {
-        let first = TextDecoding.trimmed(proxies.prefix { $0 != "," && $0 != "|" })
-        let url = try? UpstreamURL(parsing: first.contains("://") ? first : "https://" + first)
-        return url.map { ModuleUpstreams.publicHosts.contains($0.origin.host) } ?? false
+    /// Returns the URL of an entry of `GOPROXY`, or nil unless that is a well-known public proxy.
+    private static func publicProxy(_ entry: String) -> String? {
+        let text = TextDecoding.trimmed(entry)
+        guard text.utf8.count <= 256,
+            let url = try? UpstreamURL(parsing: text.contains("://") ? text : "https://" + text),
+            ModuleUpstreams.publicHosts.contains(url.origin.host)
+        else { return nil }
+        return "\(url.origin)\(url.path)".trimmed { $0 == "/" }
     }
 
     private static func patterns(in list: String) -> [String] {

@@ -23,7 +23,7 @@ struct HostsSetup {
         let root = machine.root
         let siblings = root.names(in: directories[0]).map { "\(directories[0])/\($0)" }
         let pathsByLocation = Dictionary(grouping: siblings, by: root.locate)
-        let planned = Set(plan.files.filter { $0.account == nil }.map { root.locate($0.path) })
+        let planned = Set(plan.files.map { root.locate($0.path) })
         for registry in machine.facts.registries {
             do throws(SettingsError) {
                 let directory = candidates(for: registry)[0]

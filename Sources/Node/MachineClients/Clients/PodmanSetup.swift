@@ -6,9 +6,18 @@ import Support
 /// tables gets a drop-in file in the home, so that no user can take the machine off the node.
 struct PodmanSetup {
     /// The settings that apply to the system's services, or to one user.
-    private struct View {
+    struct View: Codable {
         var tables: [RegistryTable] = []
         var signatures = SignatureSettings()
+        /// The registries for which the machine has certificates.
+        var certified: [String] = []
+    }
+
+    /// The registry from which a user's podman can pull the test image.
+    struct CheckTarget: Codable {
+        /// Nil if no registry has the mirror.
+        let registry: String?
+        let expectsRejection: Bool
     }
 
     /// Sorts last, because its tables repeat those that they override.
@@ -16,51 +25,55 @@ struct PodmanSetup {
     private static let systemDirectory = "/etc/containers"
     private static let vendorDirectory = "/usr/share/containers"
     private static let header = "# Written by `edgenode clients configure`. Changes are overwritten."
-    private static let userFileLimit = 32
+    private static let userDirectory = "/.config/containers"
+    static let userFileLimit = 32
 
     let machine: Machine
 
-    func add(to plan: inout ClientPlan) throws(SettingsError) {
+    /// Returns the files that edgenode may write in a home.
+    static func userFiles(of account: Account) -> [String] {
+        let directory = account.home + userDirectory
+        return [dropInPath(below: directory), signaturesPath(below: directory)]
+    }
+
+    /// Plans the system's files.
+    /// - Parameters:
+    ///   - logins: the registries for which users have logins.
+    ///   - rootsTarget: the result of `checkTarget` for root's own settings, if root has any.
+    func add(logins: [String], rootsTarget: CheckTarget?, to plan: inout ClientPlan) throws(SettingsError) {
         let system = try systemView()
         let directory = Self.systemDirectory
-        var tables: [RegistryHost: RegistryTable] = [:]
-        var skipped: [(registry: RegistryHost, reason: String)] = []
-        for registry in machine.facts.registries {
-            if let reason = obstacle(for: registry, in: system, writingTo: directory) {
-                skipped.append((registry, reason))
-            } else {
-                tables[registry] = mirroredTable(for: registry, in: system)
-            }
+        let tables = systemTables(in: system)
+        let skipped = machine.facts.registries.compactMap { registry in
+            obstacle(for: registry, in: system, writingTo: directory).map { (registry: registry, reason: $0) }
         }
         plan.skip(skipped, for: "podman")
-        write(try withOtherPorts(tables, in: system), below: directory, as: nil, to: &plan)
-        writeSignatureEntries(of: system, below: directory, as: nil, to: &plan)
+        write(withOtherPorts(tables, in: system, logins: logins), below: directory, to: &plan)
+        writeSignatureEntries(of: system, below: directory, to: &plan)
 
-        var checked = (view: system, registries: machine.facts.registries.filter { tables[$0] != nil })
-        for account in machine.accounts {
-            do throws(SettingsError) {
-                guard let own = try add(account, system: system, systemTables: tables, to: &plan) else {
-                    continue
-                }
-                if account.user == 0 { checked = own }
-            } catch {
-                plan.notes.append("the podman settings of \(account.name) were not checked, because \(error)")
-            }
-        }
-        func accepts(_ registry: RegistryHost) -> Bool {
-            checked.view.signatures.acceptsUnsigned("\(registry)/\(BuiltInImage.repository)")
-        }
-        guard let registry = checked.registries.first(where: accepts) ?? checked.registries.first else {
+        let target =
+            rootsTarget
+            ?? checkTarget(among: machine.facts.registries.filter { tables[$0] != nil }, in: system)
+        guard let registry = machine.facts.registries.first(where: { $0.text == target.registry }) else {
             return
         }
         plan.checks.append(
             .init(
-                tool: .containers, client: .podman, registry: registry, expectsRejection: !accepts(registry)))
+                tool: .containers, client: .podman, registry: registry,
+                expectsRejection: target.expectsRejection))
+    }
+
+    private func checkTarget(among registries: [RegistryHost], in view: View) -> CheckTarget {
+        func accepts(_ registry: RegistryHost) -> Bool {
+            view.signatures.acceptsUnsigned("\(registry)/\(BuiltInImage.repository)")
+        }
+        let registry = registries.first(where: accepts) ?? registries.first
+        return CheckTarget(registry: registry?.text, expectsRejection: registry.map(accepts) == false)
     }
 
     // MARK: the system
 
-    private func systemView() throws(SettingsError) -> View {
+    func systemView() throws(SettingsError) -> View {
         func first(_ name: String) -> String {
             machine.root.exists("\(Self.systemDirectory)/\(name)")
                 ? "\(Self.systemDirectory)/\(name)" : "\(Self.vendorDirectory)/\(name)"
@@ -74,64 +87,52 @@ struct PodmanSetup {
             policies +=
                 try ["/etc/crio/policy.json"] + machine.files(in: "/etc/crio/policies", suffix: ".json")
         }
-        var view = View(tables: try tables(in: paths, as: nil))
+        var view = View(tables: try tables(in: paths))
         for path in policies {
             if let bytes = try machine.read(path) { try view.signatures.addPolicy(bytes, at: path) }
         }
-        try addLocations(below: Self.systemDirectory, as: nil, to: &view)
+        try addLocations(from: try locationFiles(below: Self.systemDirectory), to: &view)
+        view.certified =
+            try machine.names(in: Self.systemDirectory + "/certs.d")
+            + machine.names(in: MachineClient.dockerHosts)
         return view
     }
 
-    private func tables(in paths: [String], as account: Account?) throws(SettingsError) -> [RegistryTable] {
-        var tables: [RegistryTable] = []
-        for path in account == nil ? paths : Array(paths.prefix(Self.userFileLimit)) {
-            tables += try RegistryTable.all(in: try machine.text(path, as: account) ?? "", at: path)
+    private func systemTables(in system: View) -> [RegistryHost: RegistryTable] {
+        var tables: [RegistryHost: RegistryTable] = [:]
+        for registry in machine.facts.registries
+        where obstacle(for: registry, in: system, writingTo: Self.systemDirectory) == nil {
+            tables[registry] = mirroredTable(for: registry, in: system)
         }
         return tables
     }
 
-    private func addLocations(below directory: String, as account: Account?, to view: inout View)
-        throws(SettingsError)
-    {
-        let paths = try machine.files(in: directory + "/registries.d", suffix: ".yaml", as: account)
-        for path in account == nil ? paths : Array(paths.prefix(Self.userFileLimit)) {
-            try view.signatures.addLocations(try machine.text(path, as: account) ?? "", at: path)
-        }
+    private func tables(in paths: some Sequence<String>) throws(SettingsError) -> [RegistryTable] {
+        var tables: [RegistryTable] = []
+        for path in paths { tables += try RegistryTable.all(in: try machine.text(path) ?? "", at: path) }
+        return tables
+    }
+
+    private func locationFiles(below directory: String) throws(SettingsError) -> [String] {
+        try machine.files(in: directory + "/registries.d", suffix: ".yaml")
+    }
+
+    private func addLocations(from paths: some Sequence<String>, to view: inout View) throws(SettingsError) {
+        for path in paths { try view.signatures.addLocations(try machine.text(path) ?? "", at: path) }
     }
 
     /// podman also applies the table of a host to that host with any port, and then fails on the mirror's name. A
     /// registry on another port therefore gets a table of its own, if the machine has certificates or a login for it.
-    private func withOtherPorts(_ tables: [RegistryHost: RegistryTable], in view: View) throws(SettingsError)
+    private func withOtherPorts(_ tables: [RegistryHost: RegistryTable], in view: View, logins: [String])
         -> [RegistryHost: RegistryTable]
     {
-        struct Logins: Decodable {
-            struct Login: Decodable {}
-
-            let auths: [String: Login]?
-        }
-        var names =
-            try machine.names(in: Self.systemDirectory + "/certs.d")
-            + machine.names(in: MachineClient.dockerHosts)
-        names += machine.facts.registries.map(\.text)
-        for account in machine.accounts {
-            let files = [
-                "/run/containers/\(account.user)/auth.json", "/run/user/\(account.user)/containers/auth.json",
-                account.home + "/.config/containers/auth.json", account.home + "/.docker/config.json",
-            ]
-            for path in files {
-                guard let bytes = try? machine.read(path, as: account),
-                    let logins = try? JSONCoding.decode(Logins.self, from: bytes)
-                else { continue }
-                names += (logins.auths ?? [:]).keys.sorted().prefix(Self.userFileLimit).map {
-                    String($0.prefix { $0 != "/" })
-                }
-            }
-        }
+        let names = view.certified + machine.facts.registries.map(\.text) + logins
         var all = tables
         for registry in names.compactMap({ try? RegistryHost($0) }) where all[registry] == nil {
             let host = RegistryHost(trusted: String(registry.text.prefix { $0 != ":" }))
-            let present = RegistryTable.applying(to: registry, among: view.tables)
-            if tables[host] != nil, present?.prefix != registry.text {
+            if tables[host] != nil,
+                RegistryTable.applying(to: registry, among: view.tables)?.prefix != registry.text
+            {
                 all[registry] = plainTable(for: registry, in: view)
             }
         }
@@ -140,28 +141,50 @@ struct PodmanSetup {
 
     // MARK: users
 
-    /// Returns the user's settings and mirrored registries, or nil if the user has no settings.
-    private func add(
-        _ account: Account, system: View, systemTables: [RegistryHost: RegistryTable],
-        to plan: inout ClientPlan
-    ) throws(SettingsError) -> (view: View, registries: [RegistryHost])? {
-        let directory = account.home + "/.config/containers"
-        let names = try machine.names(in: directory, as: account)
+    /// Returns the registries on particular ports for which a user has logins. Runs in the user's process.
+    func logins(of account: Account) -> [String] {
+        struct Logins: Decodable {
+            struct Login: Decodable {}
+
+            let auths: [String: Login]?
+        }
+        let files = [
+            "/run/containers/\(account.user)/auth.json", "/run/user/\(account.user)/containers/auth.json",
+            account.home + Self.userDirectory + "/auth.json", account.home + "/.docker/config.json",
+        ]
+        let names = files.flatMap { path -> [String] in
+            let logins = (try? machine.read(path)).flatMap { try? JSONCoding.decode(Logins.self, from: $0) }
+            return (logins?.auths ?? [:]).keys.map { String($0.prefix { $0 != "/" }) }
+        }
+        return Array(Set(names.filter { $0.contains(":") }).sorted().prefix(Self.userFileLimit))
+    }
+
+    /// Plans a user's files. Runs in the user's process.
+    /// - Returns: the result of `checkTarget`, or nil if the user has no settings.
+    func add(_ account: Account, system: View, logins: [String], to plan: inout ClientPlan)
+        throws(SettingsError)
+        -> CheckTarget?
+    {
+        let directory = account.home + Self.userDirectory
+        let names = try machine.names(in: directory)
         guard !names.isEmpty else { return nil }
+        let systemTables = systemTables(in: system)
         // The user's main file, policy and registries.d each replace those of the system.
         let inherits = !names.contains("registries.conf")
-        let dropIns = try machine.files(in: directory + "/registries.conf.d", suffix: ".conf", as: account)
-        let ownTables = try tables(in: [directory + "/registries.conf"] + dropIns, as: account)
-        var view = View(tables: (inherits ? system.tables : []) + ownTables, signatures: system.signatures)
-        if let policy = try machine.read(directory + "/policy.json", as: account) {
+        var view = system
+        if let policy = try machine.read(directory + "/policy.json") {
             view.signatures.removePolicies()
             try view.signatures.addPolicy(policy, at: directory + "/policy.json")
         }
         if names.contains("registries.d") {
             view.signatures.removeLocations()
-            try addLocations(below: directory, as: account, to: &view)
-            writeSignatureEntries(of: view, below: directory, as: account, to: &plan)
+            try addLocations(from: try locationFiles(below: directory).prefix(Self.userFileLimit), to: &view)
         }
+        let dropIns = try machine.files(in: directory + "/registries.conf.d", suffix: ".conf")
+        let ownTables = try tables(
+            in: ([directory + "/registries.conf"] + dropIns).prefix(Self.userFileLimit))
+        view.tables = (inherits ? system.tables : []) + ownTables
+        if names.contains("registries.d") { writeSignatureEntries(of: view, below: directory, to: &plan) }
 
         var tables: [RegistryHost: RegistryTable] = [:]
         var mirrored: [RegistryHost] = []
@@ -180,9 +203,8 @@ struct PodmanSetup {
         }
         plan.skip(skipped, for: "podman of the user \(account.name)")
         write(
-            inherits ? tables : try withOtherPorts(tables, in: view), below: directory, as: account, to: &plan
-        )
-        return (view, mirrored)
+            inherits ? tables : withOtherPorts(tables, in: view, logins: logins), below: directory, to: &plan)
+        return checkTarget(among: mirrored, in: view)
     }
 
     // MARK: tables
@@ -212,24 +234,28 @@ struct PodmanSetup {
         "\(directory)/registries.conf.d/\(fileName).conf"
     }
 
+    private static func signaturesPath(below directory: String) -> String {
+        "\(directory)/registries.d/\(fileName).yaml"
+    }
+
     private func write(
-        _ tables: [RegistryHost: RegistryTable], below directory: String, as account: Account?,
+        _ tables: [RegistryHost: RegistryTable], below directory: String,
         to plan: inout ClientPlan
     ) {
         guard !tables.isEmpty else { return }
         let lines = [Self.header] + tables.values.sorted { $0.prefix < $1.prefix }.flatMap(\.lines)
         plan.edit(
-            Self.dropInPath(below: directory), .whole(MarkedText.text(of: lines)), for: .podman, as: account)
+            Self.dropInPath(below: directory), .whole(MarkedText.text(of: lines)), for: .podman)
     }
 
     private func writeSignatureEntries(
-        of view: View, below directory: String, as account: Account?, to plan: inout ClientPlan
+        of view: View, below directory: String, to plan: inout ClientPlan
     ) {
         let entries = machine.facts.registries.flatMap {
             view.signatures.entries(for: $0, behind: machine.mirror)
         }
         guard !entries.isEmpty else { return }
         let text = MarkedText.text(of: [Self.header, "docker:"] + entries)
-        plan.edit("\(directory)/registries.d/\(Self.fileName).yaml", .whole(text), for: .podman, as: account)
+        plan.edit(Self.signaturesPath(below: directory), .whole(text), for: .podman)
     }
 }

@@ -6,7 +6,7 @@ import Upstream
 
 /// A `[[registry]]` table of podman, buildah, skopeo and CRI-O (containers-registries.conf(5)). They use one table for
 /// an image: the one with the longest prefix, and among equal prefixes the one in the last file.
-struct RegistryTable: Equatable {
+struct RegistryTable: Codable, Equatable {
     var prefix: String
     var location: String
     /// The file that has the table.
@@ -25,11 +25,14 @@ struct RegistryTable: Equatable {
     static func all(in text: String, at path: String) throws(SettingsError) -> [RegistryTable] {
         let root = try TOMLNode(text, in: path)
         var tables: [RegistryTable] = []
+        var positions: [String: Int] = [:]
         for (list, key) in [("block", "blocked"), ("insecure", "insecure")] {
+            let setting = "\(key) = true"
             for name in root["registries"]?[list]?["registries"]?.stringValues.map(withoutSlashes) ?? [] {
-                var table = tables.last { $0.prefix == name } ?? RegistryTable(prefix: name, location: name)
-                table.settings.append("\(key) = true")
-                tables.append(table)
+                let position = positions[name] ?? tables.count
+                positions[name] = position
+                if position == tables.count { tables.append(RegistryTable(prefix: name, location: name)) }
+                if !tables[position].settings.contains(setting) { tables[position].settings.append(setting) }
             }
         }
         for node in root["registry"]?.items ?? [] {

@@ -8,7 +8,7 @@ import Workloads
 ///
 /// The policy applies to an image's own name, but podman looks up the signatures under the mirror's name, and does not
 /// fall back to the registry if it finds none.
-struct SignatureSettings {
+struct SignatureSettings: Codable {
     private struct Policy: Decodable {
         struct Requirement: Decodable { let type: String }
 
@@ -16,8 +16,13 @@ struct SignatureSettings {
         let transports: [String: [String: [Requirement]]]?
     }
 
-    /// The types of the requirements of each scope. The empty scope is the default.
-    private var policies: [(file: String, types: [String: [String]])] = []
+    private struct Requirements: Codable {
+        let file: String
+        /// The types of the requirements of each scope. The empty scope is the default.
+        let types: [String: [String]]
+    }
+
+    private var policies: [Requirements] = []
     /// The file that gives each scope a signature server.
     private var lookasides: [String: String] = [:]
     /// Whether each scope has its signatures in the registry. The empty scope is the default.
@@ -29,7 +34,7 @@ struct SignatureSettings {
         }
         var scopes = policy.transports?["docker"] ?? [:]
         scopes[""] = scopes[""] ?? policy.default
-        policies.append((path, scopes.mapValues { $0.map(\.type) }))
+        policies.append(Requirements(file: path, types: scopes.mapValues { $0.map(\.type) }))
     }
 
     mutating func removePolicies() { policies = [] }
@@ -58,7 +63,8 @@ struct SignatureSettings {
     /// Returns why signatures would not be found behind a mirror. A signature server's paths contain the repository's
     /// name, to which the mirror adds the registry.
     func obstacle(for registry: RegistryHost) -> String? {
-        for (file, types) in policies {
+        for policy in policies {
+            let (file, types) = (policy.file, policy.types)
             for scope in Self.scopes(of: registry, among: types.keys) {
                 let required = Self.lookUp(scope, in: types) ?? []
                 let isAttached = Self.lookUp(scope, in: attachments) == true

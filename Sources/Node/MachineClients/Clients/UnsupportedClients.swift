@@ -2,9 +2,15 @@ import Problems
 
 /// Finds the clients that edgenode cannot configure, so that none is passed over in silence.
 enum UnsupportedClients {
-    static func problems(on machine: Machine) -> [Problem] {
+    /// The file of a user's service, below the home.
+    static let rootlessDockerUnit = "/.config/systemd/user/docker.service"
+
+    /// - Parameter rootlessDockerUser: a user who has that file.
+    static func problems(on machine: Machine, rootlessDockerUser: Account?) -> [Problem] {
         var found: [(name: String, reason: String)] = []
-        if let sign = signOfRootlessDocker(on: machine) {
+        if let sign = rootlessDockerSocket(on: machine)
+            ?? rootlessDockerUser.map({ $0.home + rootlessDockerUnit })
+        {
             found.append(
                 (
                     "rootless docker",
@@ -21,16 +27,10 @@ enum UnsupportedClients {
         return found.map { Problem(.localClientUnsupported, subject: $0.name, ["reason": $0.reason]) }
     }
 
-    /// Returns the path of a running daemon's socket, or of a user's service.
-    private static func signOfRootlessDocker(on machine: Machine) -> String? {
+    private static func rootlessDockerSocket(on machine: Machine) -> String? {
         let sockets = machine.root.names(in: "/run/user").map { "/run/user/\($0)" }.filter {
             machine.root.names(in: $0).contains("docker.sock")
         }
-        if let directory = sockets.first { return directory + "/docker.sock" }
-        for account in machine.accounts {
-            let unit = account.home + "/.config/systemd/user/docker.service"
-            if (try? machine.exists(unit, as: account)) == true { return unit }
-        }
-        return nil
+        return sockets.first.map { $0 + "/docker.sock" }
     }
 }

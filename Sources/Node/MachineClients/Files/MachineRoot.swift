@@ -11,7 +11,11 @@ package struct MachineRoot: Sendable {
     private static let nameLimit = 4096
 
     /// Empty for the machine itself.
-    private let prefix: String
+    let prefix: String
+    /// The size of the largest file that is read, in bytes.
+    var fileLimit = 1 << 20
+    /// Called with each path before it is used.
+    var observer: (@Sendable (String) -> Void)?
 
     package init(_ directory: String) throws(CommandFailure) {
         guard let real = realpath(directory + "/.", nil) else {
@@ -27,6 +31,7 @@ package struct MachineRoot: Sendable {
 
     /// Returns the path for system calls. Symbolic links are followed, and never lead out of the root.
     package func locate(_ path: String) -> String {
+        observer?(path)
         var resolved: [Substring] = []
         var pending = path.split(separator: "/")[...]
         var links = 0
@@ -59,8 +64,8 @@ package struct MachineRoot: Sendable {
     package func stamp(of path: String) -> String { ProxySettings.Restart.stamp(of: locate(path)) }
 
     /// Returns nil if the file does not exist.
-    package func read(_ path: String, limit: Int = 1 << 20) throws(SettingsError) -> [UInt8]? {
-        try Self.readRegularFile(locate(path), named: path, limit: limit)
+    package func read(_ path: String) throws(SettingsError) -> [UInt8]? {
+        try Self.readRegularFile(locate(path), named: path, limit: fileLimit)
     }
 
     /// Reads a file that is no link, pipe or device. Returns nil if it does not exist.

@@ -8,8 +8,7 @@ extension Machine {
     static let futureUsersHome = "/etc/skel"
 
     func inspect() {
-        accounts = findAccounts()
-        adoptCopiesOfSkeleton()
+        if accounts.isEmpty { accounts = findAccounts() }
         // The snap's dockerd has its own files.
         let hasDockerd = program("dockerd").map { !$0.hasPrefix("/snap/") } ?? false
         // A service has another PATH than the command that found the clients.
@@ -36,7 +35,7 @@ extension Machine {
         if root.isLive {
             let caller = getenv("SUDO_USER").map { [String(cString: $0)] } ?? []
             let administrator = Account(name: "root", user: 0, group: 0, home: "/home")
-            let homes = (try? names(in: administrator.home, as: administrator)) ?? []
+            let homes = (try? users.run(HomeListing(), as: administrator).get()) ?? []
             let names = (caller + homes).filter { name in
                 !found.contains { $0.name == name }
             }
@@ -51,23 +50,6 @@ extension Machine {
         guard let entry = getpwnam(name)?.pointee else { return nil }
         return Account(
             name: name, user: entry.pw_uid, group: entry.pw_gid, home: String(cString: entry.pw_dir))
-    }
-
-    /// A user who was created after the last run has a copy of the file in /etc/skel, but no record.
-    private func adoptCopiesOfSkeleton() {
-        guard var record = records.files[Self.futureUsersHome + Self.goSettingsPath] else { return }
-        for account in accounts {
-            let path = account.home + Self.goSettingsPath
-            guard records.files[path] == nil, let bytes = try? access.read(path, as: account) else {
-                continue
-            }
-            let hasOurProxy = record.edits.contains { edit in
-                guard case .variable("GOPROXY", let value, _) = edit else { return false }
-                return VariableFile(bytes)["GOPROXY"] == value
-            }
-            record.account = account
-            if hasOurProxy { records.files[path] = record }
-        }
     }
 
     // MARK: dockerd

@@ -3,13 +3,14 @@ import Support
 import Upstream
 
 /// What a plan is made from: a machine's programs, its users, and its files as they would be without edgenode's changes.
+/// Root's machine reads only the system's files, and that of a `UserJob` only its user's.
 /// Planning against that view gives the same plan however often it has been applied. All methods block.
 package final class Machine {
     package enum Task: Sendable { case configure, update, restore }
 
     /// The port of `edgenode-proxy.socket`, which answers even while the node is stopped.
     package static let socketMirror = UpstreamOrigin(scheme: .http, host: "127.0.0.1", port: 4898)
-    private static let scriptRecords = "/var/lib/edgenode-client"
+    static let scriptRecords = "/var/lib/edgenode-client"
     private static let programDirectories = [
         "/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/go/bin",
         "/opt/rke2/bin", "/snap/bin",
@@ -29,16 +30,17 @@ package final class Machine {
     var records: SetupRecords
     /// Whether to read the files as they will be after the setup script's uninstaller.
     var ignoresScript = false
-    let access: FileAccess
+    var isDryRun = false
+    package let root: MachineRoot
+    let users: UserProcesses
 
     init(_ root: MachineRoot, task: Task, records: SetupRecords, facts: SetupFacts) {
-        access = FileAccess(root)
+        self.root = root
+        users = UserProcesses(root)
         self.task = task
         self.records = records
         self.facts = facts
     }
-
-    package var root: MachineRoot { access.root }
 
     package var hasSystemd: Bool { root.exists(root.isLive ? "/run/systemd/system" : "/etc/systemd/system") }
 
@@ -65,20 +67,17 @@ package final class Machine {
     }
 
     /// Returns a file without edgenode's changes, or nil if it would not exist.
-    package func read(_ path: String, as account: Account? = nil) throws(SettingsError) -> [UInt8]? {
-        let current = try access.read(path, as: account)
+    package func read(_ path: String) throws(SettingsError) -> [UInt8]? {
+        let current = try root.read(path)
         if let record = records.files[path] { return try record.base(of: current, at: path) }
         guard ignoresScript, current != nil else { return current }
-        func copy(_ kind: String) -> String {
-            account.map { "\(Self.scriptRecords)/go/\($0.name)/\(kind)" }
-                ?? "\(Self.scriptRecords)/\(kind)\(path)"
-        }
+        func copy(_ kind: String) -> String { "\(Self.scriptRecords)/\(kind)\(path)" }
         return try root.read(copy("written")) == current ? root.read(copy("original")) : current
     }
 
     /// Like `read`, for a file that must be UTF-8.
-    package func text(_ path: String, as account: Account? = nil) throws(SettingsError) -> String? {
-        guard let bytes = try read(path, as: account) else { return nil }
+    package func text(_ path: String) throws(SettingsError) -> String? {
+        guard let bytes = try read(path) else { return nil }
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw SettingsError(path, "is not UTF-8 text")
         }
@@ -86,27 +85,23 @@ package final class Machine {
     }
 
     /// Returns the sorted names in a directory, without the files that edgenode has created.
-    package func names(in directory: String, as account: Account? = nil) throws(SettingsError) -> [String] {
-        try access.perform(as: account) { $0.names(in: directory) }.filter { name in
+    package func names(in directory: String) throws(SettingsError) -> [String] {
+        root.names(in: directory).filter { name in
             let path = "\(directory)/\(name)"
             let isScripts = ignoresScript && root.exists("\(Self.scriptRecords)/written\(path)")
             guard records.files[path] != nil || isScripts else {
                 return !name.hasSuffix(MachineRoot.temporarySuffix)
             }
             // The caller that reads the file reports the error.
-            do throws(SettingsError) { return try read(path, as: account) != nil } catch { return true }
+            do throws(SettingsError) { return try read(path) != nil } catch { return true }
         }
     }
 
     /// Returns the paths of the files in a directory whose names have the suffix.
-    func files(in directory: String, suffix: String, as account: Account? = nil) throws(SettingsError)
+    func files(in directory: String, suffix: String) throws(SettingsError)
         -> [String]
     {
-        try names(in: directory, as: account).filter { $0.hasSuffix(suffix) }.map { "\(directory)/\($0)" }
-    }
-
-    func exists(_ path: String, as account: Account) throws(SettingsError) -> Bool {
-        try access.perform(as: account) { $0.exists(path) }
+        try names(in: directory).filter { $0.hasSuffix(suffix) }.map { "\(directory)/\($0)" }
     }
 
     /// Runs a program of the running machine, and returns its standard output.

@@ -6,8 +6,8 @@ import Support
 import Upstream
 
 /// The names that a machine's clients get from the node, and the content of `setup.json`
-/// (Sources/Node/state-formats.md). The node's user writes that file and root reads it, so every value is a
-/// validated name that can neither leave a directory nor end a string.
+/// (Sources/Node/state-formats.md). The node's user writes that file and root reads it, so every value that
+/// reaches a client's file is a validated name that can neither leave a directory nor end a string.
 package struct SetupFacts: Codable, Equatable, Sendable {
     package static let fileName = "setup.json"
     private static let nameLimit = 256
@@ -18,6 +18,7 @@ package struct SetupFacts: Codable, Equatable, Sendable {
         case rolloutRegistries = "rollout_registries"
         case nodePort = "node_port"
         case privateModules = "private_modules"
+        case otherPrivateModules = "other_private_modules"
     }
 
     private var registryNames: [String]
@@ -25,6 +26,8 @@ package struct SetupFacts: Codable, Equatable, Sendable {
     package let isHubDefault: Bool
     /// Patterns for `GONOSUMDB`.
     package private(set) var privateModules: [String]
+    /// The other patterns of private modules, such as regular expressions. They only keep names from public proxies.
+    private var otherPrivateModules: [String]?
 
     /// The port on which the node serves plain HTTP at 127.0.0.1.
     private var nodePort: UInt16?
@@ -46,7 +49,13 @@ package struct SetupFacts: Codable, Equatable, Sendable {
         isHubDefault = info.defaultRegistry == RegistryHost.dockerHub.text
         privateModules = info.privateModules
         removeUnusableNames()
+        let others = Self.distinct(info.privateModules.filter { !privateModules.contains($0) })
+        let fits = others.count < Self.nameLimit && others.allSatisfy { $0.utf8.count <= 255 }
+        if !others.isEmpty { otherPrivateModules = fits ? others : ["*"] }
     }
+
+    /// The patterns of all modules whose names no public server may see.
+    var confidentialModules: [String] { privateModules + (otherPrivateModules ?? []) }
 
     package var registries: [RegistryHost] { registryNames.compactMap { try? RegistryHost($0) } }
 

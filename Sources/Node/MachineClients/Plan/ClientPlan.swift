@@ -8,8 +8,6 @@ package struct ClientPlan {
     package struct File: Equatable {
         package let path: String
         package let client: MachineClient
-        /// The user in whose home the file is.
-        package let account: Account?
         /// Whether a new file is readable only by its owner, and its content is never shown.
         package var isSecret = false
         /// Applied in order to the file without edgenode's changes.
@@ -29,6 +27,9 @@ package struct ClientPlan {
     }
 
     package private(set) var files: [File] = []
+    /// The files in homes, which the users' processes have compared with their own plans.
+    var userFiles: [FileComparison] = []
+    var userFailures: [FileChanges.Failure] = []
     package var commands: [PlannedCommand] = []
     package var checks: [Check] = []
     /// What the user should know about settings that work as intended.
@@ -45,14 +46,13 @@ package struct ClientPlan {
     package init() {}
 
     package mutating func edit(
-        _ path: String, _ edit: FileEdit, for client: MachineClient, as account: Account? = nil,
-        isSecret: Bool = false
+        _ path: String, _ edit: FileEdit, for client: MachineClient, isSecret: Bool = false
     ) {
         if let index = files.firstIndex(where: { $0.path == path }) {
             files[index].edits.append(edit)
         } else {
             files.append(
-                File(path: path, client: client, account: account, isSecret: isSecret, edits: [edit]))
+                File(path: path, client: client, isSecret: isSecret, edits: [edit]))
         }
     }
 

@@ -1,19 +1,8 @@
-import FoundationEssentials
 import Glibc
 import Support
 
 /// The difference between a plan and the machine's files, and the procedure that applies it. All methods block.
 struct FileChanges {
-    struct Change {
-        let path: String
-        let client: MachineClient
-        let account: Account?
-        let isSecret: Bool
-        /// Nil if the file does not exist.
-        let current: [UInt8]?
-        let wanted: [UInt8]?
-    }
-
     /// A file that stays as it is, with its record.
     struct Failure {
         let client: MachineClient
@@ -21,8 +10,9 @@ struct FileChanges {
         let error: SettingsError
     }
 
-    private(set) var changes: [Change] = []
-    private(set) var failures: [Failure] = []
+    /// The files that are not as planned.
+    private(set) var changes: [FileComparison] = []
+    private(set) var failures: [Failure]
     /// The records that describe each file both before and after its change.
     private var pendingFiles: [String: SetupRecords.File]
     private var newDirectories: [String: Account?] = [:]
@@ -34,46 +24,19 @@ struct FileChanges {
         self.machine = machine
         pendingFiles = machine.records.files
         finalFiles = machine.records.files
-        let planned = Set(plan.files.map(\.path))
-        let released = machine.records.files.filter { !planned.contains($0.key) }.sorted { $0.key < $1.key }
-            .map {
-                ClientPlan.File(path: $0.key, client: $0.value.client, account: $0.value.account, edits: [])
+        let recorded = machine.records.files.filter { $0.value.account == nil }
+        let system = FileComparison.all(of: plan, recorded: recorded, on: machine)
+        failures = system.failures.map { Failure(client: $0.client, account: nil, error: $0.error) }
+        failures += plan.userFailures
+        for file in system.files + plan.userFiles {
+            finalFiles[file.path] = file.record
+            guard let change = file.change else { continue }
+            pendingFiles[file.path] = change.record
+            for directory in change.missingDirectories {
+                newDirectories.updateValue(file.account, forKey: directory)
             }
-        for file in plan.files + released {
-            do throws(SettingsError) { try add(file) } catch {
-                failures.append(Failure(client: file.client, account: file.account, error: error))
-            }
+            changes.append(file)
         }
-    }
-
-    private mutating func add(_ file: ClientPlan.File) throws(SettingsError) {
-        let path = file.path
-        let current = try machine.access.read(path, as: file.account)
-        let base = try machine.read(path, as: file.account)
-        var wanted = base
-        for edit in file.edits {
-            wanted = edit.applied(to: wanted ?? [])
-            if wanted == nil { throw SettingsError(path, "is not a JSON object") }
-        }
-        let missing = try machine.access.perform(as: file.account) { $0.missingDirectories(above: path) }
-        var record = SetupRecords.File(
-            client: file.client, account: file.account, original: base.map { Data($0) },
-            written: Self.digests(of: [wanted]), edits: file.edits)
-        finalFiles[path] = file.edits.isEmpty ? nil : record
-        guard wanted != current else { return }
-        let earlierEdits = machine.records.files[path]?.edits ?? []
-        record.edits = earlierEdits.filter { !file.edits.contains($0) } + file.edits
-        record.written = Self.digests(of: [current, wanted])
-        pendingFiles[path] = record
-        for directory in missing { newDirectories.updateValue(file.account, forKey: directory) }
-        changes.append(
-            Change(
-                path: path, client: file.client, account: file.account, isSecret: file.isSecret,
-                current: current, wanted: wanted))
-    }
-
-    private static func digests(of contents: [[UInt8]?]) -> [String] {
-        contents.compactMap { $0.map { "\(Digest(of: $0))" } }
     }
 
     func includes(anyOf paths: [String]) -> Bool { changes.contains { paths.contains($0.path) } }
@@ -101,65 +64,64 @@ struct FileChanges {
         if !isRestoring, !changes.isEmpty { try pendingRecords.save(in: root) }
         var staged: [String: StagedFile] = [:]
         do {
-            for change in changes where change.account == nil && !isRestoring {
-                staged[change.path] = try change.wanted.map {
-                    try StagedFile($0, for: change.path, in: root, isSecret: change.isSecret)
+            for file in changes where file.account == nil && !isRestoring {
+                staged[file.path] = try file.change?.wanted.map {
+                    try StagedFile(Array($0), for: file.path, in: root, isSecret: file.isSecret)
                 }
             }
             try prepare()
         } catch {
             staged = [:]
-            _ = removeEmpty(newDirectories)
+            let directories = newDirectories.filter { $0.value == nil }.map(\.key)
+            _ = FileWriting(directories: directories).perform(in: root, staged: [:])
             throw error
         }
-        var applied: [Change] = []
-        // Removals make room for the files that are restored.
-        let ordered =
-            isRestoring ? changes.filter { $0.wanted == nil } + changes.filter { $0.wanted != nil } : changes
-        for change in ordered {
-            do throws(SettingsError) {
-                try commit(change, staged: staged.removeValue(forKey: change.path))
-                applied.append(change)
-            } catch {
-                failures.append(Failure(client: change.client, account: change.account, error: error))
-                finalFiles[change.path] = pendingFiles[change.path]
+        // The users' settings come last, because they rely on those of the proxy.
+        note(writing(for: nil, pendingRecords).perform(in: root, staged: staged), for: nil)
+        let jobs = machine.accounts.filter(hasWork).map {
+            (account: $0, job: writing(for: $0, pendingRecords))
+        }
+        for ((account, job), result) in zip(jobs, machine.users.run(jobs)) {
+            switch result {
+            case .success(let errors): note(errors.mapValues(\.printable), for: account)
+            case .failure(let error):
+                note(Dictionary(job.files.map { ($0.path, error) }) { first, _ in first }, for: account)
             }
         }
-        changes = applied
-        removeTemporaryFiles()
         machine.records.files = finalFiles
-        machine.records.directories = removeEmpty(pendingRecords.directories)
-    }
-
-    private func commit(_ change: Change, staged: StagedFile?) throws(SettingsError) {
-        guard try machine.access.read(change.path, as: change.account) == change.current else {
-            throw SettingsError.conflict(at: change.path)
-        }
-        if let staged { return try staged.commit() }
-        let path = change.path
-        let wanted = change.wanted
-        try machine.access.perform(as: change.account) { root throws(SettingsError) in
-            guard let wanted else { return try StagedFile.remove(path, in: root) }
-            try StagedFile(wanted, for: path, in: root).commit()
+        machine.records.directories = pendingRecords.directories.filter { directory, _ in
+            finalFiles.keys.contains { $0.hasPrefix(directory + "/") }
         }
     }
 
-    /// Removes what an interrupted run has left.
-    private func removeTemporaryFiles() {
-        for (path, record) in machine.records.files {
-            _ = try? machine.access.perform(as: record.account) {
-                unlink($0.locate(path) + MachineRoot.temporarySuffix)
+    /// A record changes without its file after an interrupted run, which may have left something to clear up.
+    private func hasWork(for account: Account) -> Bool {
+        changes.contains { $0.account == account }
+            || machine.records.files.contains {
+                $0.value.account?.home == account.home && finalFiles[$0.key] != $0.value
             }
-        }
     }
 
-    /// An empty directory would hide containerd's `_default`.
-    /// - Returns: the directories that still have a recorded file.
-    private func removeEmpty(_ directories: [String: Account?]) -> [String: Account?] {
-        for (directory, account) in directories.sorted(by: { $0.key > $1.key }) {
-            _ = try? machine.access.perform(as: account) { rmdir($0.locate(directory)) }
+    private func writing(for account: Account?, _ records: SetupRecords) -> FileWriting {
+        var files = changes.filter { $0.account == account }.map {
+            FileWriting.File(path: $0.path, current: $0.change?.current, wanted: $0.change?.wanted)
         }
-        return directories.filter { directory, _ in finalFiles.keys.contains { $0.hasPrefix(directory + "/") }
+        // Removals make room for the files that are restored.
+        if machine.task == .restore {
+            files = files.filter { $0.wanted == nil } + files.filter { $0.wanted != nil }
         }
+        return FileWriting(
+            files: files,
+            recordedPaths: records.files.filter { $0.value.account?.home == account?.home }.map(\.key),
+            directories: records.directories.filter { $0.value?.home == account?.home }.map(\.key))
+    }
+
+    private mutating func note(_ errors: [String: SettingsError], for account: Account?) {
+        for file in changes where file.account == account {
+            guard let error = errors[file.path] else { continue }
+            failures.append(Failure(client: file.client, account: account, error: error))
+            finalFiles[file.path] = pendingFiles[file.path]
+        }
+        changes.removeAll { $0.account == account && errors[$0.path] != nil }
     }
 }

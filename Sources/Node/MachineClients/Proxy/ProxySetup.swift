@@ -16,6 +16,7 @@ struct ProxySetup {
     private static let offlineHostLimit = 16
 
     let machine: Machine
+    let moduleFallback: ModuleFallback?
 
     /// Call this before the clients' own settings are planned. Blocks.
     func add(to plan: inout ClientPlan) {
@@ -23,6 +24,7 @@ struct ProxySetup {
         guard let owner = machine.clients.first else { return }
         guard machine.mirror == Machine.socketMirror else { return noteMissingProxy(in: &plan) }
         var settings = ProxySettings(node: machine.facts.nodeAddress?.hostAndPort ?? "", nodeUser: nodeUser)
+        settings.go = moduleFallback
         if settings.node.isEmpty {
             plan.refuse(
                 owner,

@@ -124,7 +124,9 @@ package struct ClientSetup: Sendable {
                         .noPermission, "the clients' settings belong to root; run this with sudo")
                 }
                 // `join` has taken the group of the node's user.
-                if geteuid() == 0 { Account.setThreadFileAccess(user: 0, group: 0) }
+                let group = getgid()
+                if geteuid() == 0 { setgid(0) }
+                defer { setgid(group) }
                 do {
                     return isDryRun
                         ? try body(SetupRecords(in: root)) : try locked { try body(SetupRecords(in: root)) }

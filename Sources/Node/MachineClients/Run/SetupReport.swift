@@ -18,6 +18,8 @@ package struct SetupReport: Encodable, Sendable {
         case isDryRun = "dry_run"
     }
 
+    private static let userProblemLimit = 16
+
     package let isDryRun: Bool
     package var files: [File] = []
     package var commands: [String] = []
@@ -25,6 +27,8 @@ package struct SetupReport: Encodable, Sendable {
     package var unchecked: [String] = []
     package var notes: [String] = []
     package var problems: [Problem] = []
+    /// The node reports these too. They do not fail the command, because any user can cause one.
+    var userProblems: [Problem] = []
     /// Whether another program has changed one of the system's files during the run.
     var hasConflict = false
 
@@ -81,23 +85,19 @@ package struct SetupReport: Encodable, Sendable {
         try container.encode(checked, forKey: .checked)
         try container.encode(unchecked, forKey: .unchecked)
         try container.encode(notes, forKey: .notes)
-        try container.encode(problems, forKey: .problems)
+        try container.encode(problems + userProblems, forKey: .problems)
         try container.encode(problems.first?.description, forKey: .error)
     }
 
     mutating func add(_ changes: FileChanges, on machine: Machine) {
-        files += changes.changes.map { change in
+        files += changes.changes.map { file in
             let action: File.Action =
-                change.current == nil ? .create : change.wanted == nil ? .remove : .change
-            return File(
-                action: action, path: change.path, client: change.client,
-                lines: isDryRun ? Self.difference(of: change) : nil)
+                file.change?.current == nil ? .create : file.change?.wanted == nil ? .remove : .change
+            return File(action: action, path: file.path, client: file.client, lines: file.change?.lines)
         }
         for failure in changes.failures {
             if let account = failure.account {
-                notes.append(
-                    "the \(failure.client.rawValue) settings of \(account.name) were not changed, because \(failure.error)"
-                )
+                add(failure, of: account, on: machine)
             } else if machine.task == .restore {
                 problems.append(
                     Problem(
@@ -112,21 +112,15 @@ package struct SetupReport: Encodable, Sendable {
         }
     }
 
-    private static func difference(of change: FileChanges.Change) -> [String] {
-        guard change.wanted != nil, !change.isSecret else { return [] }
-        let before = MarkedText.lines(of: change.current ?? [])
-        let difference = MarkedText.lines(of: change.wanted ?? []).difference(from: before)
-        return (difference.removals + difference.insertions).map { step -> String in
-            let signed: String
-            switch step {
-            case .remove(_, let line, _): signed = "- " + TextDecoding.trimmed(line)
-            case .insert(_, let line, _): signed = "+ " + TextDecoding.trimmed(line)
-            }
-            // The URL of a proxy may contain a password.
-            guard let start = signed.firstRange(of: "://")?.upperBound,
-                let end = signed[start...].lastIndex(of: "@")
-            else { return signed }
-            return signed[..<start] + "***" + signed[end...]
-        }
+    private mutating func add(_ failure: FileChanges.Failure, of account: Account, on machine: Machine) {
+        let client = failure.client.rawValue
+        let note =
+            "the \(client) settings of the user \(account.name) were not changed, because \(failure.error)"
+        guard !notes.contains(note) else { return }
+        notes.append(note)
+        guard machine.task != .restore, userProblems.count < Self.userProblemLimit else { return }
+        userProblems.append(
+            Problem(
+                .localUserSkipped, subject: account.name, ["client": client, "reason": "\(failure.error)"]))
     }
 }

@@ -12,6 +12,7 @@ struct SetupRun {
     init(on machine: Machine, isDryRun: Bool, restartsDocker: Bool = false) {
         self.machine = machine
         self.restartsDocker = restartsDocker
+        machine.isDryRun = isDryRun
         report = SetupReport(isDryRun: isDryRun)
     }
 
@@ -109,7 +110,8 @@ struct SetupRun {
         if machine.root.isLive { check(plan, waiting: actions.waiting) }
         do {
             if machine.records != saved || report.changed { try machine.records.save(in: machine.root) }
-            let entries = report.problems.map { SetupResult.Entry($0) } + actions.pending
+            let entries =
+                (report.problems + report.userProblems).map { SetupResult.Entry($0) } + actions.pending
             try SetupResult(entries: entries).write(to: machine.dataDirectory)
         } catch {
             report.problems.append(Problem(.localClientsOutdated, ["reason": "\(error)"]))

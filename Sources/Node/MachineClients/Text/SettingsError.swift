@@ -3,7 +3,7 @@ import Support
 import Workloads
 
 /// A file of the machine that cannot be read, understood or written.
-package struct SettingsError: Error, Equatable, CustomStringConvertible {
+package struct SettingsError: Error, Codable, Equatable, CustomStringConvertible {
     package let path: String
     /// Continues a sentence that begins with the path.
     package let reason: String
@@ -19,6 +19,13 @@ package struct SettingsError: Error, Equatable, CustomStringConvertible {
         var error = SettingsError(path, "was changed by another program at the same time")
         error.isConflict = true
         return error
+    }
+
+    /// The error with short texts that are safe to show, for one that a user's process has sent.
+    var printable: SettingsError { SettingsError(Self.printable(path), Self.printable(reason)) }
+
+    static func printable(_ text: String) -> String {
+        TerminalText.line(String(decoding: text.utf8.prefix(1000), as: UTF8.self))
     }
 
     package var description: String { "\(path) \(reason)" }

@@ -14,6 +14,14 @@ package enum ProcessUser {
         return permanently ? setuid(user) == 0 : leaveRoot(for: user)
     }
 
+    /// Gives up root for good, with all of its groups and capabilities. Call it before any thread starts.
+    /// - Returns: false if the process may still have one of them.
+    package static func dropPrivileges(to user: uid_t, group: gid_t) -> Bool {
+        // The process may have inherited the effect of `keepFileAccess`.
+        ProcessControl.setSecureBits.call(0)
+        return setgroups(0, nil) == 0 && setgid(group) == 0 && setuid(user) == 0 && setuid(0) != 0
+    }
+
     /// Keeps root as the saved user ID only. The real ID changes too, because access(2) checks it.
     private static func leaveRoot(for user: uid_t) -> Bool { setreuid(user, 0) == 0 && seteuid(user) == 0 }
 

@@ -1,0 +1,128 @@
+import GoModule
+import HTTPFront
+import NIOCore
+
+/// Passes the requests of one connection of go to the node, and redirects those for public modules that the node fails to
+/// answer (Sources/Node/client-nodes.md).
+struct ModuleRelay {
+    private enum Outcome {
+        case sent(keepsAlive: Bool)
+        /// Nothing was sent to the client. The response is nil if the node has given no complete one.
+        case failed(NodeResponse?)
+    }
+
+    /// A response is held back up to this size, because a redirect is impossible after its first byte.
+    private static let heldBytes = 8 << 20
+    private static let idleTimeout = Duration.seconds(120)
+    private static let timeout = Duration.seconds(30)
+    /// The silence after which the node is asked whether it still works.
+    private static let checkInterval = Duration.seconds(3)
+
+    private let client: StreamSocket
+    private let user: UInt32?
+    private let node: LocalNode
+    private let searches: ModuleSearches
+    private let settingsPath: String
+    private var server: StreamSocket?
+
+    init(
+        _ client: StreamSocket, of user: UInt32?, node: LocalNode, searches: ModuleSearches,
+        settingsPath: String
+    ) {
+        self.client = client
+        self.user = user
+        self.node = node
+        self.searches = searches
+        self.settingsPath = settingsPath
+    }
+
+    /// Blocks while the client sends requests of go.
+    /// - Parameter head: that of the first request.
+    /// - Returns: the head of the first other request, or nil if the connection has ended.
+    mutating func run(from head: [UInt8]) -> [UInt8]? {
+        var head = head
+        while let request = Self.request(in: head) {
+            guard answer(request, head), let next = try? client.readHead(until: .now + Self.idleTimeout)
+            else {
+                return nil
+            }
+            head = next
+        }
+        return head
+    }
+
+    private static func request(in head: [UInt8]) -> GoRequest? {
+        var parser = RequestParser()
+        var bytes = ByteBuffer(bytes: head)
+        guard case .head(let parsed)? = try? parser.next(&bytes), parsed.method == .get, parsed.body == .none,
+            parsed.minorVersion == 1
+        else { return nil }
+        return try? GoRequest(parsing: parsed.target, databases: [ModuleFallback.publicDatabase])
+    }
+
+    /// - Returns: whether the connection can take another request.
+    private mutating func answer(_ request: GoRequest, _ head: [UInt8]) -> Bool {
+        let probe =
+            request.mayBeProbe ? request.module.map { ModuleSearches.Probe(user: user, path: $0.text) } : nil
+        if let probe { searches.begin(probe) }
+        var isFound = false
+        let outcome = ProxySettings.read(from: settingsPath).map { forward(head, $0, isFound: &isFound) }
+        if let probe { searches.end(probe, isFound: isFound) }
+        var failure: NodeResponse?
+        switch outcome {
+        case .sent(let keepsAlive): return keepsAlive
+        case .failed(let response): failure = response
+        case nil: break
+        }
+        server = nil
+        let isIgnored = failure != nil && probe.map(searches.hasFoundModule) == true
+        // The site may have got another private module while the node was asked.
+        if !isIgnored,
+            let location = ProxySettings.read(from: settingsPath)?.go?.location(of: request, for: user)
+        {
+            let fields = [
+                "HTTP/1.1 302 Found", "Location: \(location)", "Cache-Control: no-store", "Content-Length: 0",
+            ]
+            let isSent = send(Array((fields.joined(separator: "\r\n") + "\r\n\r\n").utf8))
+            return isSent && failure?.keepsAlive != false
+        }
+        if let failure { return send(failure.unsent) && failure.keepsAlive }
+        client.finish(with: LocalNode.unavailableResponse(hasBody: true), until: .now + .seconds(2))
+        return false
+    }
+
+    private mutating func forward(_ head: [UInt8], _ settings: ProxySettings, isFound: inout Bool) -> Outcome
+    {
+        // The node closes a connection that has been idle.
+        if server?.waitForInput(until: .now) == true { server = nil }
+        server = server ?? node.connect(settings)
+        guard let server, (try? server.write(head, until: .now + Self.timeout)) != nil,
+            waitForInput(from: server, settings),
+            var response = (try? server.readHead(until: .now + Self.timeout)).flatMap(NodeResponse.init)
+        else { return .failed(nil) }
+        isFound = response.status == 200
+        var isStreaming = false
+        while !response.isComplete {
+            guard waitForInput(from: server, settings), let bytes = try? server.receive(until: .now),
+                response.append(bytes)
+            else { return isStreaming ? .sent(keepsAlive: false) : .failed(nil) }
+            guard isStreaming || response.unsent.count > Self.heldBytes else { continue }
+            isStreaming = true
+            guard send(exchange(&response.unsent, with: [])) else { return .sent(keepsAlive: false) }
+        }
+        if response.isFailure, !isStreaming { return .failed(response) }
+        return .sent(keepsAlive: send(response.unsent) && response.keepsAlive)
+    }
+
+    /// - Returns: false if the node hangs.
+    private func waitForInput(from server: StreamSocket, _ settings: ProxySettings) -> Bool {
+        while !server.waitForInput(until: .now + Self.checkInterval) {
+            if node.isHung(settings) { return server.waitForInput(until: .now) }
+        }
+        return true
+    }
+
+    private func send(_ bytes: [UInt8]) -> Bool {
+        (try? client.write(bytes, until: .now + Self.idleTimeout)) != nil
+    }
+}
