@@ -370,7 +370,7 @@ let node: [Target] = [
             "FleetModel", "Workloads", "FeatureSettings", "Support", "Bandwidth", "HTTPFront", "Upstream",
             "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "OCI", "Access", "Routing", "StatusReport",
             "BucketStore", "ProxyFront", "NodeConfig", "NodeEnvironment", "NodeLogging", "Logging", "NIOCore",
-            "NIOPosix", "ZoneCopies", "FetchPlanning", "Problems",
+            "NIOPosix", "ZoneCopies", "FetchPlanning", "Problems", "GoModule",
         ], compact),
     library(
         "NodeHealth",
@@ -390,7 +390,7 @@ let node: [Target] = [
     library(
         "MachineClients",
         [
-            "Support", "Problems", "CLinux", "Upstream", "OCI", "Routing", "Workloads", "ProxyFront",
+            "Support", "Problems", "Upstream", "OCI", "Routing", "Workloads", "ProxyFront",
             "NodeConfig",
             "NodeEnvironment", "ClientConfig", "ContainerdConfig", "FleetModel", "Logging", "NIOPosix",
             "AutoTLS", "Certificates", "ClientProxy",
