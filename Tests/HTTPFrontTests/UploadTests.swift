@@ -17,7 +17,7 @@ private struct Receiver: Responder {
             return .now(.text(.forbidden, "no"))
         }
         return .later {
-            upload.admit()
+            if request.target != "/unknown" { upload.admit() }
             var hasher = DigestHasher(.sha256)
             var count = 0
             do throws(UploadFailure) {
@@ -91,6 +91,17 @@ struct UploadTests {
             try await client.send(Self.head("/no", "Content-Length: 30") + "abc")
             let second = try await client.answer()
             #expect(second.status == 403 && second["connection"] == "close")
+        }
+    }
+
+    @Test func serverRejectsLargeUploadThatWasNotAdmitted() async throws {
+        let bytes = TestFile.pattern(RequestUpload.unadmittedLimit + 1)
+        try await withServer(Receiver()) { port in
+            let client = try RawClient(port: port)
+            try await client.send(Self.head("/unknown", "Content-Length: \(bytes.count)"))
+            try await client.send(Array(bytes))
+            let answer = try await client.answer()
+            #expect(answer.status == 413 && answer["connection"] == "close")
         }
     }
 
