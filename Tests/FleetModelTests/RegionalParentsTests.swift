@@ -21,16 +21,20 @@ struct RegionalParentsTests {
         #expect(parents.nodes(behind: "north") == ["shop"] && parents.nodes(behind: "south").isEmpty)
     }
 
-    @Test func onlyAReportThatContinuesFromTheChallengeProvesARoute() {
-        var challenges = ParentChallenges()
-        let now = ContinuousClock.now
-        func reply(to sequence: UInt64, through parent: String) -> UInt64? {
-            challenges.challenge(sequence, of: "shop", through: parent, latest: 7, lead: 2000, now: now)
+    @Test func theAnswerToAChallengeProvesOnlyItsRoute() throws {
+        func reply(to sequence: UInt64, through parent: String, _ office: inout ParentChallenges) -> UInt64? {
+            office.challenge(sequence, of: "shop", through: parent, latest: 7)
         }
-        #expect([5, 8, 9].map { reply(to: $0, through: "north") } == [2007, 2007, 2007])
-        #expect([2008, 2009].map { reply(to: $0, through: "north") } == [nil, nil])
-        // The second report is from after a restart of the node.
-        #expect([2008, 900_000].map { reply(to: $0, through: "south") } == [4008, 902_000])
+        var (first, second) = (ParentChallenges(), ParentChallenges())
+        let challenge = reply(to: 8, through: "north", &first)
+        let answer = try #require(challenge) + 1
+        // Another node of the head office gets the answer.
+        let replies = [
+            reply(to: answer, through: "south", &second), reply(to: answer, through: "north", &second),
+            reply(to: answer + 100, through: "north", &second),
+            reply(to: answer + 100, through: "north", &first),
+        ]
+        #expect(answer > 9 && replies.map { $0 == nil } == [false, true, true, false])
     }
 
     @Test mutating func aFormerParentGainsNothingFromAnOldReport() {

@@ -199,9 +199,7 @@ package struct SyncResponder: Responder {
         guard let parent = RelayResponder.deliveringSite, parent != site else { return nil }
         let latest = fleet.table.value.rows[signed.node]?.signed.report.sequence ?? 0
         return fleet.parentChallenges.update {
-            $0.challenge(
-                signed.report.sequence, of: "\(signed.node)", through: parent, latest: latest,
-                lead: .random(in: ParentChallenges.leads), now: fleet.clock.now)
+            $0.challenge(signed.report.sequence, of: "\(signed.node)", through: parent, latest: latest)
         }
     }
 
