@@ -132,7 +132,11 @@ class Outage(ZoneScenario):
 
         self.wait_for_copies(first)
         self.assertEqual(self.requests(), asked)
-        self.assertEqual(sum(metric(node, "copies_received_bytes_total") for node in others), metric(first, "copies_sent_bytes_total"))
+        # Gossip can announce a copy before its sender has the response and counts it.
+        wait_until(
+            lambda: sum(metric(node, "copies_received_bytes_total") for node in others) == metric(first, "copies_sent_bytes_total") > 2_500_000,
+            "the sender and the receivers have counted the same copies",
+        )
         self.assertTrue(2_500_000 < metric(first, "copies_sent_bytes_total") < 2_600_000)
         self.assertLess(sum(metric(node, r'received_bytes_total\{[^}]*\}') for node in others), 10_000)
 
