@@ -8,8 +8,18 @@ import subprocess
 VARIABLE = "CRASH_REPORT_FILE"
 # Add this to every environment in which the program runs.
 REPORTING = {VARIABLE: os.environ[VARIABLE]} if VARIABLE in os.environ else {}
-# The program's own report with its frames, or systemd's line about a service that had no time for one.
-REPORT = re.compile(r"edgenode \S+ crashed: .*(?:\n.*\[0x[0-9a-f]+\]$)*|edgenode\S*: .*(?:status=\d+/(?:SEGV|BUS|ILL|TRAP|ABRT|FPE|SYS)|OOM killer).*", re.MULTILINE)
+# The program's own report, or systemd's line about a service that had no time for one.
+REPORT = re.compile(r"edgenode \S+ crashed: .*|edgenode\S*: .*(?:status=\d+/(?:SEGV|BUS|ILL|TRAP|ABRT|FPE|SYS)|OOM killer).*")
+FRAME = re.compile(r".*\[0x[0-9a-f]+\]$")
+
+
+def reports_in(text):
+    """Returns the lines that report crashes. Other threads may log between the lines of a backtrace."""
+    lines = []
+    for line in text.splitlines():
+        if found := REPORT.search(line) or (lines and FRAME.match(line)):
+            lines.append(found[0])
+    return lines
 
 
 def fail(report, details=()):
@@ -22,7 +32,7 @@ def fail(report, details=()):
 
 def check_log(text):
     """For a node that is not a child of the test."""
-    if reports := REPORT.findall(text):
+    if reports := reports_in(text):
         fail("\n".join(reports))
 
 
@@ -44,7 +54,7 @@ class WatchedProcess(subprocess.Popen):
         if number > 0 and number not in self.expected_signals:
             self.expected_signals.add(number)
             with open(self.log_path, errors="replace") as log:
-                reports = REPORT.findall(log.read())
+                reports = reports_in(log.read())
             fail(f"a node died of {signal.Signals(number).name}, which no test sent", reports)
 
     def stop(self):

@@ -8,6 +8,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
+from crashes import reports_in
 from harness import PROGRAM, ROOT
 from requirements import needs_root, needs_tools
 
@@ -77,6 +78,10 @@ class Crashes(unittest.TestCase):
         self.assertEqual((status, output.splitlines()[-1]), (1, "1 passed, 1 failed, 0 skipped"), output)
         self.assertRegex(output, r"FAILED: Scenarios.test_inner.Restart\n +edgenode \S+ crashed: SIGSEGV at address 0x0 in thread NIO-\S+\n")
         self.assertRegex(output, r"epoll_wait \(fault.so\)\n(.*\n)*.*SelectableEventLoop")
+
+    def test_a_backtrace_is_kept_if_another_thread_logs_during_it(self):
+        report = ["edgenode 0.6.0 crashed: SIGABRT in thread edgenode", "/lib/libc.so.6(+0x8af1c)[0x7f01]", "/usr/bin/edgenode(+0x1c)[0x5501]"]
+        self.assertEqual(reports_in("\n".join([report[0], "notice serving", report[1], "notice ready", report[2]])), report)
 
     def test_only_a_kill_by_the_test_is_accepted(self):
         status, output = self.run_suite(RESTART.format(prepare="", end="node.process.kill()"))
