@@ -596,7 +596,7 @@ let testSuites: [Target] = [
     tests("VulnerabilitiesTests", ["Vulnerabilities", "GoModule", "NodeTestSupport", "NIOCore"]),
     tests("WebhooksTests", ["Webhooks", "NodeTestSupport"]),
     tests("ContentPolicyTests", ["ContentPolicy", "Support", "NodeTestSupport", "Logging"]),
-    tests("FleetModelTests", ["Support", "Problems", "Gossip", "OCI", "FleetModel"]),
+    tests("FleetModelTests", ["Support", "Problems", "Certificates", "Gossip", "OCI", "FleetModel"]),
     tests(
         "FleetSiteJoinTests",
         [

@@ -25,6 +25,13 @@ struct SiteNodeSelectionTests {
         return profile
     }
 
+    private func answer(from sender: String, removing removed: [ClientProfile.Member] = []) throws
+        -> SiteNodeSelection.Answer
+    {
+        let profile = try profile(from: sender, removing: removed)
+        return .profile(profile, from: SiteServer(tag: profile.tag, authority: profile.certificate))
+    }
+
     private func searching() throws -> SiteNodeSelection {
         let enrollment = ClientEnrollment(
             id: "1", key: "till", name: "till", profile: try profile(from: "a"), addresses: [Self.first])
@@ -35,8 +42,8 @@ struct SiteNodeSelectionTests {
 
     @Test func theFirstAnswerWinsAndIsAskedFirstNextTime() throws {
         var selection = try searching()
-        selection.note(.profile(try profile(from: "b")), from: Self.second)
-        selection.note(.profile(try profile(from: "a")), from: Self.first)
+        selection.note(try answer(from: "b"), from: Self.second)
+        selection.note(try answer(from: "a"), from: Self.first)
         selection.endSearch()
         #expect(selection.status == .connected(address: Self.second))
         #expect(selection.addresses == [Self.second, Self.first])
@@ -48,17 +55,17 @@ struct SiteNodeSelectionTests {
         selection.note(.failure("connection refused"), from: Self.first)
         selection.endSearch()
         #expect(selection.status == .unreachable(reason: "\(Self.first): connection refused"))
-        selection.note(.profile(try profile(from: "b")), from: Self.second)
+        selection.note(try answer(from: "b"), from: Self.second)
         #expect(selection.status == .connected(address: Self.second))
     }
 
     @Test func aRemovedMemberIsNotUsedAtAnyAddress() throws {
         var selection = try searching()
         let removed = ClientProfile.Member(key: "a", address: Self.first)
-        selection.note(.profile(try profile(from: "b", removing: [removed])), from: Self.second)
+        selection.note(try answer(from: "b", removing: [removed]), from: Self.second)
         #expect(selection.addresses == [Self.second])
         selection.beginSearch()
-        selection.note(.profile(try profile(from: "a")), from: "10.0.0.9:4890")
+        selection.note(try answer(from: "a"), from: "10.0.0.9:4890")
         selection.endSearch()
         #expect(selection.status == .unreachable(reason: "\(Self.second): no answer"))
     }
@@ -66,7 +73,7 @@ struct SiteNodeSelectionTests {
     @Test func aRemovalOutlastsAnOutageAndALateAnswer() throws {
         var selection = try searching()
         selection.note(.removal, from: Self.first)
-        selection.note(.profile(try profile(from: "b")), from: Self.second)
+        selection.note(try answer(from: "b"), from: Self.second)
         selection.beginSearch()
         selection.endSearch()
         #expect(selection.status == .removed)

@@ -33,15 +33,23 @@ enum RequestCheck {
         return true
     }
 
-    /// The input may be a request to join, a profile, the fields of a token, or a grant or login.
+    /// The input may be a request to join, a profile, a ledger, the fields of a token or of a proof, or a grant or login.
     private static func parsesAsClientInput(_ input: [UInt8]) throws -> Bool {
-        guard let secret = try ClusterSecret(bytes: [UInt8](repeating: 7, count: 32)) else { return false }
-        let authority = ClientAuthority(secret: secret)
-        let rules = ClientAdmissionRules(current: authority, revocations: ClientRevocations())
+        let seed = [UInt8](repeating: 7, count: 32)
+        guard let secret = try ClusterSecret(bytes: seed), let key = try NodeKey(seedBytes: seed) else {
+            return false
+        }
+        let tag = ClientTag(siteID: "shop")
+        var rules = ClientAdmissionRules(
+            signer: ClientSigner(key, for: tag), secrets: [secret], revocations: ClientRevocations())
+        rules.accept(tokenIssuers: [key.id], loginSigners: [MemberKey(key.id)])
         let encoded = Base64URL.encode(input)
-        guard authority.grant(from: encoded) == nil,
-            (try? rules.verify(login: ClientLogin.prefix + encoded)) == nil
-        else { throw Violation(reason: "a grant or login is valid without the secret") }
+        guard rules.legacy.first?.grant(from: encoded) == nil, SignedGrant(parsing: encoded, for: tag) == nil,
+            [ClientLogin.prefix, SignedLogin.prefix].allSatisfy({
+                (try? rules.verify(login: $0 + encoded)) == nil
+            })
+        else { throw Violation(reason: "a grant or login is valid without the secret or a member's key") }
+        try checkProof(withFields: input, by: key, for: tag)
         if let request = try? JSONLimits().decode(ClientJoinRequest.self, from: input) {
             _ = request.signer
             guard (try? rules.admit(request, now: 0)) == nil else {
@@ -50,7 +58,14 @@ enum RequestCheck {
             return true
         }
         if let profile = try? JSONLimits().decode(ClientProfile.self, from: input) {
+            _ = MemberTrust(adopting: profile)
             return profile.hash.count == 16
+        }
+        if let ledger = try? JSONLimits().decode(MemberLedger.self, from: input) {
+            var own = MemberLedger(tag: ledger.tag)
+            own.add(vouchers: ledger.vouchers.map(\.value), owner: key.id, current: [])
+            guard own.vouchers.isEmpty else { throw Violation(reason: "a forged voucher is kept") }
+            return true
         }
         // With a checksum, mutations reach the token's fields.
         let text = ClientToken.prefix + Base64URL.encode(input + SHA256.hash(input).prefix(4))
@@ -60,6 +75,21 @@ enum RequestCheck {
         }
         _ = token.id
         return true
+    }
+
+    /// Any server can sign a proof with its own key, so the input becomes the fields of one.
+    private static func checkProof(withFields fields: [UInt8], by key: NodeKey, for tag: ClientTag) throws {
+        let body = [UInt8](repeating: 0, count: SHA256.byteCount) + key.id.bytes + fields
+        let signed = SignedEnvelope.sign(body, with: key, domain: "edgenode client server v2\n\(tag)\n")
+        guard let (proof, _) = MemberProof.parse(signed, for: tag),
+            let known = NodeID(bytes: [UInt8](repeating: 9, count: NodeID.byteCount))
+        else { return }
+        for root in [known, nil] {
+            let trust = MemberTrust(tag: tag, root: root, known: [MemberKey(known)], acceptsLegacy: false)
+            guard (try? trust.check(proof)) == nil else {
+                throw Violation(reason: "a stranger passes for a member")
+            }
+        }
     }
 
     private static func parsesAsTOML(_ text: String) throws -> Bool {
