@@ -1,4 +1,5 @@
 import FleetModel
+import FoundationEssentials
 import Gossip
 import Support
 import Testing
@@ -91,14 +92,20 @@ struct ClientTrustTests {
         }
     }
 
-    @Test func aMembersSignaturesOutlastItsRemovalButNotItsTheftOrTheRevocationOfItsJoinToken() throws {
+    @Test func aMembersSignaturesOutlastItsRemovalButNotItsTheftOrALeakedToken() throws {
         let text = SignedLogin(login, tokenIssuer: member.key.id, by: member).text
-        let retired = try rules(removed: ["\(member.key.id)"])
+        let single = InvitationSerial.random()
+        let reusable = InvitationSerial.shared(until: Date())
+        let retired = try rules(removed: ["\(member.key.id)", "\(single)"], invitation: single)
         #expect(refusal(retired) == nil)
         #expect(try retired.verify(login: text).text == text)
 
-        let invitation = InvitationSerial.random()
-        for entry in [ClientSigner.revocationID(of: member.key.id), invitation] {
+        let cases = [
+            (ClientSigner.revocationID(of: member.key.id), single),
+            (ClientSigner.revocationID(of: single), single),
+            (reusable, reusable),
+        ]
+        for (entry, invitation) in cases {
             let ended = try rules(removed: ["\(entry)"], invitation: invitation)
             #expect(refusal(ended) == .revokedToken)
             // The second login is from another member, which has accepted the thief's token.

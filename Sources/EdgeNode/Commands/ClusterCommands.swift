@@ -242,12 +242,9 @@ struct ClusterRevokeCommand: AsyncParsableCommand {
             case .invitation(let found): serial = found
             }
         }
-        guard !stolen || node != nil else {
-            throw CommandFailure(
-                .usage,
-                "--stolen needs a member; revoking a token already ends all access that was gained with it")
-        }
-        let signer = stolen ? node.map(ClientSigner.revocationID) : nil
+        guard !stolen || !renew else { throw CommandFailure(.usage, "--stolen needs a member or its token") }
+        let signer =
+            stolen ? node.map(ClientSigner.revocationID) ?? serial.map(ClientSigner.revocationID) : nil
         try await location.revoke(serials: [serial, signer].compactMap(\.self), node: node)
         if stolen, try location.folder.acceptsLegacyClients() {
             Terminal.printError(

@@ -27,7 +27,7 @@ package struct ClientAdmissionRules: Sendable {
     package let legacy: [LegacyClientAuthority]
     private var tokenIssuers: Set<NodeID> = []
     private var loginSigners: Set<NodeID> = []
-    /// The signers whose join token was revoked.
+    /// The signers whose signatures have ended with their join token.
     private var expelled: Set<NodeID> = []
     private let removed: Set<String>
     private let revokedTokens: Set<String>
@@ -41,13 +41,19 @@ package struct ClientAdmissionRules: Sendable {
         revokedTokens = Set(revocations.tokens)
     }
 
-    /// Sets whose signatures count. Removing a member does not end them, but revoking its join token does.
+    /// Sets whose signatures count. Removing a member does not end them.
     /// - Parameter loginSigners: the present and former trusted members.
     package mutating func accept(tokenIssuers: Set<NodeID>, loginSigners members: [MemberKey]) {
         self.tokenIssuers = tokenIssuers
         loginSigners = Set(members.map(\.node))
-        let valid = members.filter { member in member.invitation.map { !removed.contains("\($0)") } ?? true }
+        let valid = members.filter { $0.invitation.map(hasEndedSignatures) != true }
         expelled = loginSigners.subtracting(valid.map(\.node))
+    }
+
+    /// Nobody knows who has used a reusable token, whereas revoking any other one only removes its member.
+    private func hasEndedSignatures(of invitation: InvitationSerial) -> Bool {
+        invitation.sharedUntil != nil && removed.contains("\(invitation)")
+            || removed.contains("\(ClientSigner.revocationID(of: invitation))")
     }
 
     package func isRemoved(_ key: NodeID) -> Bool { removed.contains("\(key)") }

@@ -20,6 +20,11 @@ package struct ClientSigner: Sendable {
     package static func revocationID(of key: NodeID) -> InvitationSerial {
         InvitationSerial(hashing: Array("edgenode client signer v2".utf8) + key.bytes)
     }
+
+    /// The same for the members that have joined with an invitation.
+    package static func revocationID(of invitation: InvitationSerial) -> InvitationSerial {
+        InvitationSerial(hashing: Array("edgenode client signers v2".utf8) + invitation.bytes)
+    }
 }
 
 extension ClientTag {
