@@ -41,8 +41,9 @@ struct ModuleRelay {
     /// - Returns: the head of the first other request, or nil if the connection has ended.
     mutating func run(from head: [UInt8]) -> [UInt8]? {
         var head = head
-        while let request = Self.request(in: head) {
-            guard answer(request, head), let next = try? client.readHead(until: .now + Self.idleTimeout)
+        while let (request, keepsAlive) = Self.request(in: head) {
+            guard answer(request, head), keepsAlive,
+                let next = try? client.readHead(until: .now + Self.idleTimeout)
             else {
                 return nil
             }
@@ -51,13 +52,14 @@ struct ModuleRelay {
         return head
     }
 
-    private static func request(in head: [UInt8]) -> GoRequest? {
+    private static func request(in head: [UInt8]) -> (GoRequest, keepsAlive: Bool)? {
         var parser = RequestParser()
         var bytes = ByteBuffer(bytes: head)
         guard case .head(let parsed)? = try? parser.next(&bytes), parsed.method == .get, parsed.body == .none,
             parsed.minorVersion == 1
         else { return nil }
-        return try? GoRequest(parsing: parsed.target, databases: [ModuleFallback.publicDatabase])
+        let request = try? GoRequest(parsing: parsed.target, databases: [ModuleFallback.publicDatabase])
+        return request.map { ($0, parsed.keepAlive) }
     }
 
     /// - Returns: whether the connection can take another request.
@@ -83,8 +85,7 @@ struct ModuleRelay {
             let fields = [
                 "HTTP/1.1 302 Found", "Location: \(location)", "Cache-Control: no-store", "Content-Length: 0",
             ]
-            let isSent = send(Array((fields.joined(separator: "\r\n") + "\r\n\r\n").utf8))
-            return isSent && failure?.keepsAlive != false
+            return send(Array((fields.joined(separator: "\r\n") + "\r\n\r\n").utf8))
         }
         if let failure { return send(failure.unsent) && failure.keepsAlive }
         client.finish(with: LocalNode.unavailableResponse(hasBody: true), until: .now + .seconds(2))
@@ -93,13 +94,13 @@ struct ModuleRelay {
 
     private mutating func forward(_ head: [UInt8], _ settings: ProxySettings, isFound: inout Bool) -> Outcome
     {
-        // The node closes a connection that has been idle.
-        if server?.waitForInput(until: .now) == true { server = nil }
-        server = server ?? node.connect(settings)
-        guard let server, (try? server.write(head, until: .now + Self.timeout)) != nil,
-            waitForInput(from: server, settings),
-            var response = (try? server.readHead(until: .now + Self.timeout)).flatMap(NodeResponse.init)
-        else { return .failed(nil) }
+        // The node may have closed the previous request's connection.
+        var first = ask(head, settings)
+        if first == nil {
+            server = node.connect(settings)
+            first = ask(head, settings)
+        }
+        guard let server, var response = first else { return .failed(nil) }
         isFound = response.status == 200
         var isStreaming = false
         while !response.isComplete {
@@ -112,6 +113,14 @@ struct ModuleRelay {
         }
         if response.isFailure, !isStreaming { return .failed(response) }
         return .sent(keepsAlive: send(response.unsent) && response.keepsAlive)
+    }
+
+    /// Sends a request on the present connection, if there is one, and reads the head of its response.
+    private func ask(_ head: [UInt8], _ settings: ProxySettings) -> NodeResponse? {
+        guard let server, (try? server.write(head, until: .now + Self.timeout)) != nil,
+            waitForInput(from: server, settings)
+        else { return nil }
+        return (try? server.readHead(until: .now + Self.timeout)).flatMap(NodeResponse.init)
     }
 
     /// - Returns: false if the node hangs.
