@@ -105,14 +105,18 @@ struct ClientPlanTests {
     }
 
     @Test(arguments: [
-        ("", "GOPROXY=http://127.0.0.1:4898|https://proxy.golang.org,direct\nGONOSUMDB=corp.example/lib"),
+        ("", "GOPROXY=http://127.0.0.1:4898,direct\nGONOSUMDB=corp.example/lib"),
         (
             "GOPROXY=https://goproxy.cn\nGOPRIVATE=git.test\n",
-            "GOPROXY=http://127.0.0.1:4898|https://goproxy.cn\nGOPRIVATE=git.test\nGONOSUMDB=git.test,corp.example/lib"
+            "GOPROXY=http://127.0.0.1:4898\nGOPRIVATE=git.test\nGONOSUMDB=git.test,corp.example/lib"
         ),
         (
             "GOPRIVATE=*.example\n",
-            "GOPRIVATE=*.example\nGOPROXY=http://127.0.0.1:4898|https://proxy.golang.org,direct"
+            "GOPRIVATE=*.example\nGOPROXY=http://127.0.0.1:4898,direct"
+        ),
+        (
+            "GOPROXY=goproxy.io|https://own.test,https://goproxy.cn/,direct\n",
+            "GOPROXY=http://127.0.0.1:4898,https://own.test,direct\nGONOSUMDB=corp.example/lib"
         ),
         ("GOPROXY=https://artifacts.test,https://proxy.golang.org\n", nil),
         ("GOPROXY=direct\n", nil),

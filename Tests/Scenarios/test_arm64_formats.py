@@ -57,6 +57,7 @@ SCENARIOS = {
     "login-2": ["test_identity_uncertain.Sessions.test_the_second_formats_open"],
     "login-proofs": ["test_containerd_logins.Files.test_proofs_are_private_limited_to_their_registry_and_removed"],
     "machine-clients": ["test_machine_clients.Files.test_the_released_formats_open"],
+    "module-fallback": ["test_private_modules.PrintedSettings.test_the_first_format_of_unpublished_patterns_is_read"],
     "member-histories": ["test_discovery.Departed.test_the_stored_histories_apply"],
     "name-records": ["test_mutable_names.Tags.test_the_released_record_is_read"],
     "other-zone-bytes": ["test_wan_usage.StoredReports.test_a_report_has_the_content_for_other_zones"],

@@ -170,6 +170,7 @@ class RealClients(SiteScenario):
     def test_a_container_build_downloads_a_private_module(self):
         module = "corp.example/lib"
         self.assertLess(self.hq.ask("PUT", f"/{module}/@v/v1.0.0.zip", self.hq.ci, module_zip(module)).status, 300)
+        wait_until(lambda: "corp.example" in self.shop.command("client-config", "go").stdout, "the shop knows of the module")
         self.till.run("rm /usr/sbin/dockerd /usr/bin/podman /etc/containerd/config.toml")
         self.assertIn("set config_path in /etc/containerd/config.toml", self.apply())
         arguments = self.till.run("curl -fsS \"$(go env GOPROXY | cut -d '|' -f 1)/client-config/go?form=build-args\"").strip()

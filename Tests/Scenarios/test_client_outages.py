@@ -142,18 +142,24 @@ class Outages(ShopScenario):
             self.assertIn("checked: docker pulls docker.io", till.run(f"{self.first.client_command}?settings-only=yes | sh"))
             self.assertEqual(till.run("find /etc/systemd /run/systemd -name '*edgenode*'; docker info --format '{{.HTTPSProxy}}'").strip(), "")
 
-    def test_go_falls_back_except_for_private_modules(self):
+    def test_go_falls_back_to_a_public_proxy_only_without_private_modules(self):
         self.open_shop("go")
         self.connect_internet()
+        self.till.run("useradd -m ann && su ann -c 'go env -w GOPROXY=goproxy.cn,https://own.test'")
         self.configure_till(self.first)
-        self.extend_head_office('[[go.hosted]]\nmodules = ["git.example/Team"]\n')
-        self.refresh_until("go env GONOSUMDB | grep -q git.example")
+        self.first.stop()
+        self.till.run("GONOSUMDB=example.com go mod download example.com/a@v1.0.0")
+        self.first.start()
 
-        for node, name in (self.hq, "a"), (self.first, "b"):
-            node.stop()
-            self.till.run(f"GONOSUMDB=example.com go mod download example.com/{name}@v1.0.0")
-            for module in "corp.example/lib", "git.example/Team/lib":
-                self.assertIn("edgenode-private-modules", self.till.run(f"! go mod download {module}@v1.0.0"))
+        self.host_modules("git.example/Team")
+        self.refresh_until("go env GONOSUMDB | grep -q git.example")
+        settings = "go env GOPROXY; su ann -c 'go env GOPROXY'; sed -n 's/^GOPROXY=//p' /etc/skel/.config/go/env"
+        expected = [f"https://localhost:4898|{rest}" for rest in ("direct", "https://own.test", "direct")]
+        self.assertEqual(self.till.run(settings).split(), expected)
+        self.configure_till(self.first)
+        self.assertEqual(self.till.run(settings).split(), expected)
+        self.first.stop()
+        self.till.run("! go mod download git.example/Team/lib@v1.0.0")
         self.assertEqual([path for _, path, _ in self.internet.requests if not path.startswith("/example.com/")], [])
 
 

@@ -179,6 +179,8 @@ class HungNode(ProxyScenario):
         connection.sendall(request)
         self.assertIn(b" 200 ", read_head(connection))
         node.process.send_signal(signal.SIGSTOP)
+        threads = Path(f"/proc/{node.process.pid}/task")
+        wait_until(lambda: all("(stopped)" in path.read_text() for path in threads.glob("*/status")), "all threads have stopped")
         connection.sendall(request)
         self.assertEqual(read_all(connection), b"")
 

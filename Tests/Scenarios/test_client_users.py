@@ -14,7 +14,7 @@ UNUSUAL_FILES = {"pipe": "mkfifo env", "device": "ln -s /dev/zero env", "huge": 
 @needs_tools("systemd-root/.stamp", "go/1.27.3")
 class Users(ShopScenario):
     def add_pattern(self, pattern: str) -> None:
-        self.extend_head_office(f'[[go.hosted]]\nmodules = ["{pattern}"]\n')
+        self.host_modules(pattern)
         self.refresh_until(f"grep -q {pattern} {RELAY}/applied")
 
     def settings(self, user: str) -> str:

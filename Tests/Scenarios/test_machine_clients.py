@@ -130,7 +130,7 @@ class Files(RootScenario):
         self.assertEqual(toml("etc/buildkit/buildkitd.toml")["registry"]["a.test"], {"mirrors": [self.address], "insecure": True})
         self.assertIn(f'    "a.test":\n      endpoint: ["{url}"]\n', (root / "etc/rancher/k3s/registries.yaml").read_text())
         variables = dict(line.split("=", 1) for line in (root / GO_ENV).read_text().splitlines())
-        expected = {"GOPRIVATE": "git.test", "GOFLAGS": "-mod=mod", "GOPROXY": f"{url}|https://proxy.golang.org,direct", "GONOSUMDB": "git.test,corp.example"}
+        expected = {"GOPRIVATE": "git.test", "GOFLAGS": "-mod=mod", "GOPROXY": f"{url}|direct", "GONOSUMDB": "git.test,corp.example"}
         self.assertEqual(variables, expected)
 
         self.assertIn("nothing was changed", self.clients("configure", root))
@@ -229,7 +229,7 @@ class Files(RootScenario):
     def test_a_user_cannot_direct_writes_and_a_later_user_is_restored(self):
         root = self.root({"usr/bin/go": "", "etc/passwd": MACHINE["etc/passwd"], "etc/skel/.profile": "", "etc/shadow": "secret\n", "home/ann/.config/go/x": ""})
         (root / GO_ENV).symlink_to("/etc/shadow")
-        self.assertIn("go of the user ann does not use the node", self.clients("configure", root))
+        self.assertIn(f"the go settings of the user ann were not changed, because /{GO_ENV} cannot be read", self.clients("configure", root))
         self.assertEqual((root / "etc/shadow").read_text(), "secret\n")
 
         (root / GO_ENV).unlink()

@@ -124,7 +124,7 @@ class Script(SiteScenario):
         apply(f"?url={url}")
         till.run("useradd -m third")
         users = "first", "second", "third", "root"
-        proxies = f"{url}|file:///etc/edgenode-private-modules,"
+        proxies = f"{url}|"
         self.assertEqual([settings(user) for user in users], [[proxies + "off", "own.example"]] + [[proxies + "https://proxy.golang.org,direct"]] * 3)
         self.assertEqual(till.run("find /home -mindepth 1 -user root"), "")
         apply("uninstall")

@@ -16,6 +16,7 @@ from networks import Namespace, Network
 from requirements import needs_root, needs_tools
 from rollouts import FAST
 from test_site_join import data
+from upstreams import module_zip
 
 GO = (ROOT / ".cache/go/1.27.3").resolve()
 FIXTURE = ROOT / "Tests/Data/releases/client-refresh/refresh"
@@ -201,6 +202,12 @@ class ShopScenario(Scenario):
         self.hq.configure(self.hq.text + text)
         self.hq.command("reload")
 
+    def host_modules(self, prefix, more=""):
+        """Extends the head office with a prefix of private modules, and publishes one."""
+        self.extend_head_office(f'{more}[[go.hosted]]\nmodules = ["{prefix}"]\npush = ["token:ci"]\n')
+        escaped = re.sub("[A-Z]", lambda letter: "!" + letter[0].lower(), prefix)
+        self.expect(self.hq.ask("PUT", f"/{escaped}/first/@v/v1.0.0.zip", self.hq.ci, module_zip(f"{prefix}/first")), 201)
+
     def refresh_until(self, command):
         wait_until(lambda: self.refresh() and "yes" in self.till.run(f"{command} && echo yes", check=False), command)
 
@@ -239,9 +246,9 @@ class AllClients(ShopScenario):
 
         second = self.join("oslo-2")
         self.refresh_until(f"grep -q {second.place.address} {RELAY}/nodes")
-        self.extend_head_office('[[registry.upstream]]\nname = "registry.corp.example"\n[[go.hosted]]\nmodules = ["tools.example"]\n')
+        self.host_modules("tools.example", '[[registry.upstream]]\nname = "registry.corp.example"\n')
         self.refresh_until("test -e /etc/docker/certs.d/registry.corp.example/edgenode.crt && go env GONOSUMDB | grep -q tools.example")
-        self.assertEqual(set(self.till.run("su cashier -c 'go env GONOSUMDB'").strip().split(",")), {"corp.example", "tools.example", "own.example"})
+        self.assertEqual(set(self.till.run("su cashier -c 'go env GONOSUMDB'").strip().split(",")), {"tools.example", "own.example"})
         self.pull_with_all("registry.corp.example")
 
         # Even without a refresh, each client's pull waits for the dead node only once.
@@ -292,7 +299,7 @@ class AllClients(ShopScenario):
         self.assertIn(self.till.address, own.client_command)
         self.till.run("systemd-run -q --unit other --socket-property ListenStream=127.0.0.1:4898 true")
         self.assertIn("the relay on port 4898 did not work", self.till.run(f"{own.client_command} | sh"))
-        self.assertEqual(self.till.run(f"test ! -e {RELAY} && go env GOPROXY").partition("|file:")[0], f"https://127.0.0.1:4890|https://{self.first.place.address}:4890")
+        self.assertEqual(self.till.run(f"test ! -e {RELAY} && go env GOPROXY").partition("|https://proxy.golang.org")[0], f"https://127.0.0.1:4890|https://{self.first.place.address}:4890")
         self.till.run("systemctl stop other.socket")
         self.configure_till(own)
         self.assertEqual(self.relay_nodes(), ["127.0.0.1", self.first.place.address])
