@@ -13,6 +13,8 @@ struct DockerAuthority: Codable, Equatable, Sendable {
     private var machine: ReportOrigin.Machine?
     /// Whether release 0.6.0 has made the key, which clones of the machine may therefore have too.
     private var isInherited: Bool
+    /// The stamp of dockerd's PID file at the last run.
+    var dockerdStamp: String?
 
     /// Returns the CA that the machine is to have, and the node's settings with its key.
     ///

@@ -132,7 +132,8 @@ struct DockerProxySetup {
         do {
             (plan.dockerAuthority, settings) = try DockerAuthority.next(
                 after: machine.records.dockerAuthority, saved: saved, for: hosts, on: LocalMachine.identity(),
-                needsInheritedKey: trust.hasLoadedDirectory && !mayRestart)
+                needsInheritedKey: !trust.acceptsNewKey && !mayRestart)
+            plan.dockerAuthority?.dockerdStamp = trust.stamp
         } catch {
             throw SettingsError(path, "cannot be created: \(error)")
         }
