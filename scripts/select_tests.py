@@ -3,7 +3,7 @@
     select_tests.py REGEX            prints the needs on one line
     select_tests.py --verify BUNDLE  fails if the bundle has a test whose name was not found in the sources
 
-The needs are the names of Swift test targets, `edgenode` for scenarios, and `LATEST`, `PREVIOUS` and `OLDER` for older releases.
+The needs are the names of Swift test targets, `edgenode` for scenarios, and `V060`, `LATEST`, `PREVIOUS` and `OLDER` for older releases.
 """
 
 import os
@@ -58,7 +58,7 @@ def needs(pattern: str) -> set[str]:
     scenarios = Scenarios(SCENARIOS, ".build/debug/edgenode").tests()
     for module in {test.split(".")[1] for test in scenarios if re.search(pattern, test)}:
         text = Path(SCENARIOS, f"{module}.py").read_text()
-        found |= {"edgenode", *(name for name in ("LATEST", "PREVIOUS", "OLDER") if re.search(rf"\b({name}|needs_{name.lower()})\b", text))}
+        found |= {"edgenode", *(name for name in ("V060", "LATEST", "PREVIOUS", "OLDER") if re.search(rf"\b({name}|needs_{name.lower()})\b", text))}
     return found
 
 

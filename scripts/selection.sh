@@ -15,7 +15,7 @@ build_selection() {
             scripts/swift-build.sh debug --product edgenode
             sources+=(--scenarios .build/debug/edgenode)
             ;;
-        LATEST | PREVIOUS | OLDER) ;;
+        V060 | LATEST | PREVIOUS | OLDER) ;;
         *) targets+=("$need") ;;
         esac
     done

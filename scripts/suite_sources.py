@@ -12,7 +12,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 SCENARIOS = str(ROOT / "Tests/Scenarios")
 # Only the scenarios get these paths of other builds, because a node refuses unknown EDGENODE_* variables.
-OTHER_BUILDS = ("EDGENODE_LATEST", "EDGENODE_PREVIOUS", "EDGENODE_OLDER", "EDGENODE_LEGACY", "EDGENODE_ARM64", "EDGENODE_RELEASE")
+OTHER_BUILDS = ("EDGENODE_V060", "EDGENODE_LATEST", "EDGENODE_PREVIOUS", "EDGENODE_OLDER", "EDGENODE_LEGACY", "EDGENODE_ARM64", "EDGENODE_RELEASE")
 # A Debian package, and the prefix of a `make install`, to test instead of those that the scenarios make.
 INSTALLATIONS = ("TEST_IMAGE", "TEST_PACKAGE", "TEST_PREFIX", "TEST_RELEASE_PROGRAM")
 # The directories in which scenarios keep their screenshots and their large input.

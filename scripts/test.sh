@@ -53,7 +53,7 @@ else
     start scripts python3 -m unittest discover --start-directory Tests/Scripts
     step "build" scripts/build-tests.sh
     python3 -B scripts/select_tests.py --verify "$bundle"
-    sources=("$bundle" --scenarios .build/debug/edgenode) needs="LATEST PREVIOUS OLDER"
+    sources=("$bundle" --scenarios .build/debug/edgenode) needs="V060 LATEST PREVIOUS OLDER"
     step "waiting for the tests of the scripts" finish scripts "A test of the scripts failed."
     tail -n 3 "$cache/scripts.log"
     # At a low priority the fuzzers mostly use the CPU time that the tests leave idle.
@@ -61,11 +61,12 @@ else
 fi
 step "waiting for the test setup" finish setup "The test setup failed."
 limits=(--seconds 1500)
-latest=${EDGENODE_LATEST:-} previous=${EDGENODE_PREVIOUS:-} older=${EDGENODE_OLDER:-}
+v060=${EDGENODE_V060:-} latest=${EDGENODE_LATEST:-} previous=${EDGENODE_PREVIOUS:-} older=${EDGENODE_OLDER:-}
 if [ "$soak" = 1 ]; then
     # The longest suites need two hours of CPU time, and share the processors with three others.
     limits=(--seconds 43200 --fuzzers --history "$cache/soak-history.json" ${minutes:+--minutes "$minutes"})
     # Building a release takes longer than most limits, so a limited run uses only those that exist.
+    [[ -n $v060 || $needs != *V060* ]] || v060=$(scripts/build-commit.sh ${minutes:+--if-built} 7b7b0eb6)
     [[ -n $latest || $needs != *LATEST* ]] || latest=$(scripts/build-commit.sh ${minutes:+--if-built} 508b56a8)
     [[ -n $previous || $needs != *PREVIOUS* ]] || previous=$(scripts/build-commit.sh ${minutes:+--if-built} 243caf47)
     [[ -n $older || $needs != *OLDER* ]] || older=$(scripts/build-commit.sh ${minutes:+--if-built} 862ec42a)
@@ -73,7 +74,7 @@ fi
 printf '%s\n' "${times[@]}"
 say "== tests"
 # Four at a time do well on two processors: many tests wait for clients, disks and clocks.
-runner=(env EDGENODE_LATEST="$latest" EDGENODE_PREVIOUS="$previous" EDGENODE_OLDER="$older" python3 scripts/run_tests.py "${sources[@]}" --jobs 4 "${limits[@]}" --only "$only")
+runner=(env EDGENODE_V060="$v060" EDGENODE_LATEST="$latest" EDGENODE_PREVIOUS="$previous" EDGENODE_OLDER="$older" python3 scripts/run_tests.py "${sources[@]}" --jobs 4 "${limits[@]}" --only "$only")
 # With nothing left to wait for, the runner takes this script's place, and so gets its signals.
 [ -n "${running[fuzz]:-}" ] || exec "${runner[@]}"
 "${runner[@]}"

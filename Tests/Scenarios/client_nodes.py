@@ -1,6 +1,8 @@
 """Client nodes as plain processes, at an enrolled site or a seed-list cluster. Everything listens on loopback."""
 
+import base64
 import json
+import os
 from functools import partial
 
 from cluster import alive_peers, status
@@ -19,6 +21,12 @@ def data_directory(node):
 
 def enrollment(till):
     return json.loads((data_directory(till) / "client/enrollment.json").read_text())
+
+
+def accept_legacy_clients(node):
+    """Gives a new cluster a secret as release 0.6.0 generates it. Call it before the node starts or invites another."""
+    secret = b"old!" + os.urandom(28)
+    (data_directory(node) / "cluster/secret").write_bytes(base64.urlsafe_b64encode(secret).rstrip(b"=") + b"\n")
 
 
 def problems(node):
@@ -42,10 +50,12 @@ class ClientNodeScenario(SiteScenario):
         node.environment["EDGENODE_NODE_LISTEN"] = f"127.0.0.1:{node.port}"
         return node
 
-    def seed_list_site(self, count=1, more=""):
-        """Starts a cluster without TLS as `self.members`, and returns a client token."""
+    def seed_list_site(self, count=1, more="", legacy=False):
+        """Starts a cluster without TLS as `self.members`, and returns a client token. With `legacy`, it is as if from 0.6.0."""
         self.members = members = [self.member(f"n{number}", more) for number in range(1, count + 1)]
         members[0].command("cluster", "init", "--role", "private")
+        if legacy:
+            accept_legacy_clients(members[0])
         token = members[0].command("cluster", "invite", "--reusable", "--role", "private").stdout
         for node in members:
             del node.ask

@@ -9,10 +9,13 @@ from harness import ROOT
 IS_SOAK = os.environ.get("EDGENODE_SOAK") == "1"
 # Releases 0.5.0, 0.4.0 and 0.3.0, and a release without the hosted log, signatures and the vulnerability database.
 LATEST, PREVIOUS, OLDER, LEGACY = (os.environ.get(f"EDGENODE_{name}") for name in ("LATEST", "PREVIOUS", "OLDER", "LEGACY"))
+# Release 0.6.0, whose client nodes trust the members' shared secret.
+V060 = os.environ.get("EDGENODE_V060")
 # The paths in .cache that exist only where micromamba is installed.
 FROM_CONDA = re.compile(r"checkers/bin/(cosign[23]|etcd|helm|kube-apiserver|minio|trivy|weed)|(compose|kubernetes)/.*")
 
 needs_root = unittest.skipUnless(os.geteuid() == 0, "namespaces need root")
+needs_v060 = unittest.skipUnless(V060, "needs a build of commit 7b7b0eb6 in EDGENODE_V060; make soak")
 needs_latest = unittest.skipUnless(LATEST, "needs a build of commit 508b56a8 in EDGENODE_LATEST; make soak")
 needs_previous = unittest.skipUnless(PREVIOUS, "needs a build of commit 243caf47 in EDGENODE_PREVIOUS; make soak")
 needs_older = unittest.skipUnless(OLDER, "needs a build of commit 862ec42a in EDGENODE_OLDER; make soak")

@@ -6,9 +6,22 @@ import shutil
 import subprocess
 from contextlib import closing
 
-from client_nodes import OPEN_TO_CLIENTS, ClientNodeScenario, data_directory
+from client_nodes import (
+    OPEN_TO_CLIENTS,
+    ClientNodeScenario,
+    accept_legacy_clients,
+    data_directory,
+)
 from client_nodes import enrollment as client_enrollment
-from client_protocol import JOIN, NODE_REPORT, SELF, SimulatedTill, Token, base64url
+from client_protocol import (
+    JOIN,
+    NODE_REPORT,
+    SELF,
+    SimulatedTill,
+    Token,
+    base64url,
+    proof_of,
+)
 from harness import PROGRAM, ROOT, wait_until
 from ports import free_port
 from requirements import LATEST, needs_latest
@@ -52,7 +65,12 @@ class AuthorityScenario(ClientNodeScenario):
 
 class Cluster(AuthorityScenario):
     def test_any_member_admits_and_removal_needs_no_new_keys(self):
-        token = Token(self.seed_list_site(3, self.upstream_table()))
+        self.check_admission_and_removal(Token(self.seed_list_site(3, self.upstream_table())))
+
+    def test_the_same_holds_for_the_protocol_of_release_0_6_0(self):
+        self.check_admission_and_removal(Token(self.seed_list_site(3, self.upstream_table(), legacy=True), legacy=True))
+
+    def check_admission_and_removal(self, token):
         one, two, three = self.members
         listeners = {key_of(node): f"127.0.0.1:{node.port}" for node in self.members}
 
@@ -97,18 +115,23 @@ class Cluster(AuthorityScenario):
 
     def check_rotation(self, till, token):
         one, two, _ = self.members
-        earlier = SimulatedTill(till.name, profile=till.profile)
+        earlier = SimulatedTill(till.name, profile=till.profile, legacy=token.legacy)
         # The command changes nothing while a member is too busy to answer.
         wait_until(lambda: one.command("cluster", "rotate", check=False).returncode == 0, "the keys are rotated")
-        wait_until(lambda: till.refresh(two) and till.profile["tag"] != token.tag, "the till has the new tag")
-        self.assertNotEqual(till.login, earlier.login)
-        wait_until(lambda: till.trusts(one), "both members have the new certificate")
+        if token.legacy:
+            wait_until(lambda: till.refresh(two) and till.profile["tag"] != token.tag, "the till has the new tag")
+            self.assertNotEqual(till.login, earlier.login)
+            wait_until(lambda: till.trusts(one), "both members have the new certificate")
+        else:
+            wait_until(lambda: all(proof_of(node, token.tag).rotations == [1] for node in (one, two)), "both members show the rotation")
+            self.expect(till.refresh(two), 200)
+            self.assertEqual((till.tag, till.login, len(till.profile["roster"]["rotations"])), (token.tag, earlier.login, 1))
         self.expect(till.ask(one, "GET", APP), 200)
         self.expect(earlier.ask(one, "GET", APP), 200)
         self.refuses(SimulatedTill("late").join(token, one), 403, "cluster invite --client")
 
         # Revoking a token also removes its client nodes.
-        current = Token(two.command("cluster", "invite", "--client", "--json").stdout)
+        current = Token(two.command("cluster", "invite", "--client", "--json").stdout, token.legacy)
         new = self.joined(current, one, "till-3")
         one.command("cluster", "revoke", f"> {current.text[:70]}\n> {current.text[70:]}")
         self.wait_for_removal(new, two)
@@ -131,7 +154,8 @@ class Cluster(AuthorityScenario):
         token = Token(node.command("cluster", "invite", "--client").stdout)
 
         till = SimulatedTill("till-1")
-        self.assertEqual(json.loads(self.expect(till.join(token, node, dryRun=True), 200).body)["login"], "")
+        trial = json.loads(self.expect(till.join(token, node, dryRun=True), 200).body)
+        self.assertEqual((trial["login"], trial.get("signedLogin")), ("", None))
         self.assertNotIn(till.key, (data_directory(node) / "audit.log").read_text())
         self.refuses(till.join(token, node, key=SimulatedTill("other").key), 400, "not signed")
         self.refuses(till.join(token, node, grant=token.grant[:22] + "A" * 8 + token.grant[30:]), 403, "another site or cluster")
@@ -269,17 +293,27 @@ class SiteAddedAgain(SiteAuthorityScenario):
 
 class HeadOfficeRunners(AuthorityScenario):
     def test_a_runner_joins_the_head_office_and_follows_two_rotations(self):
+        self.check_rotations(legacy=False)
+
+    def test_it_also_renews_its_login_of_release_0_6_0(self):
+        self.check_rotations(legacy=True)
+
+    def check_rotations(self, legacy):
         hq = self.head_office(self.upstream_table())
         self.assertRegex(hq.command("tls", "show").stdout, r"cluster init --start\n  sudo edgenode cluster invite --client\n")
         hq.stop()
         hq.environment["EDGENODE_CLUSTER_LISTEN"] = f"127.0.0.1:{free_port()}"
         hq.command("cluster", "init", "--start")
+        if legacy:
+            accept_legacy_clients(hq)
         hq.start()
         runner = self.till(hq.command("cluster", "invite", "--client").stdout, "runner-1")
-        for _ in range(2):
+        for count in 1, 2:
             tag = client_enrollment(runner)["profile"]["tag"]
             hq.command("cluster", "rotate")
-            wait_until(lambda tag=tag: client_enrollment(runner)["profile"]["tag"] != tag, "the runner has renewed its login")
+            wait_until(lambda count=count: len(client_enrollment(runner)["trust"]["rotations"]) == count, "the runner has the new root")
+            if legacy:
+                wait_until(lambda tag=tag: client_enrollment(runner)["profile"]["tag"] != tag, "the runner has renewed its login")
         self.assertEqual(self.expect(runner.ask("GET", APP), 200).body, IMAGE.manifest)
         self.assertIn("edgenode-office-", hq.command("setup", "--add-node", "127.0.0.2").stdout)
 
@@ -292,7 +326,8 @@ class Released(SiteAuthorityScenario):
         shutil.copy(FIXTURE / "inventory.jsonl", data_directory(hq) / "fleet")
         hq.start()
         member = self.join(self.site("token", "shop")["token"], "shop-2")
-        kept, removed = (SimulatedTill(name, profile=json.loads((FIXTURE / name).read_text())) for name in ("profile.json", "removed.json"))
+        profiles = {name: json.loads((FIXTURE / name).read_text()) for name in ("profile.json", "removed.json")}
+        kept, removed = (SimulatedTill(name, profile=profile, legacy=True) for name, profile in profiles.items())
         login = kept.login
         wait_until(lambda: kept.refresh(member).status == 200, "the node serves the stored client node")
         self.assertEqual(kept.login, login)

@@ -300,7 +300,7 @@ class SeveralMembers(Tills):
         new.stop()
         result = self.new_till("till-3").command("join", "-", "--no-configure", stdin=client_token, check=False)
         self.assertEqual(result.returncode, 69)
-        self.assertIn("upgrade the site's nodes if they run release 0.5.0", result.stderr)
+        self.assertIn("upgrade the site's nodes if they run an earlier release", result.stderr)
 
 
 class Outages(Tills):

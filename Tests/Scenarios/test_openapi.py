@@ -138,6 +138,8 @@ class OpenAPIResponses(SiteScenario):
         self.assertEqual(self.api("changeSite", body={"action": "revoke", "name": client["id"], "with_nodes": True})["client_token_site"], "depot")
         removal = {"action": "remove-client", "name": "depot", "node": "edgenode-ed25519:" + "A" * 43}
         self.assertEqual(len(self.api("changeSite", body=removal)["removed_client_nodes"]), 1)
+        self.assertEqual(self.api("changeSite", body={"action": "secure-clients", "name": "*"})["secured_sites"], [])
+        self.assertFalse(self.api("changeSite", body={"action": "revoke-signer", "name": "depot", "if_exists": True})["changed"])
         self.api("listSites", {"site": "absent"}, status=400)
         self.api("changeSite", body=b"{}", status=400)
         return shop

@@ -22,6 +22,7 @@ from test_site_join import enrollment as site_enrollment
 from upstreams import Image, Registry
 
 RELEASE, OTHER, FORGED = Image("release"), Image("of another site"), Image("forged")
+LOGIN_PREFIX = "edgenode_client_v2."
 OPERATOR_ROUTES = [
     ("GET", "/api/v1/sites"), ("POST", "/api/v1/sites"), ("GET", "/api/v1/sites/settings?all=true"), ("POST", "/api/v1/sites/diagnostics"),
     ("POST", "/api/v1/rollouts/till"), ("DELETE", "/api/v1/rollouts/till"), ("GET", "/api/v1/pins"), ("GET", "/api/v1/peers"),
@@ -55,11 +56,11 @@ class StolenTill(AuthorityScenario):
         return thief
 
     def check_no_handshake(self, till, member):
-        """An ordinary node has the till's key, and the only 32 secret bytes of its profile as the cluster's secret."""
+        """An ordinary node has the till's key, and the last 32 bytes of its only other secret as the cluster's secret."""
         node = self.node()
         data_directory(node).mkdir(parents=True, mode=0o700)
         node.write(".local/share/edgenode/node.key", (data_directory(till) / "node.key").read_text())
-        login = unbase64url(enrollment(till)["profile"]["login"].removeprefix("edgenode_client_"))
+        login = unbase64url(enrollment(till)["signedLogin"].removeprefix(LOGIN_PREFIX))
         secret = node.write("secret", base64url(login[-32:]))
         node.configure(
             f'[cluster]\nlisten = "127.0.0.1:{free_port()}"\nsecret_file = "{secret}"\n[[cluster.member]]\nkey = "{key_of(till)}"\n'
@@ -91,8 +92,8 @@ class StolenTill(AuthorityScenario):
         self.expect(thief.ask(member, "GET", thief.report_path(site, NODE_REPORT)), 403, 422)
         session = {"Authorization": "Bearer " + json.loads(thief.ask(member, "GET", "/v2/token?service=edgenode").body)["token"]}
         self.expect(thief.ask(member, "GET", thief.report_path(site, NODE_REPORT), headers=session), 403, 422)
-        renamed = thief.profile["login"].removeprefix("edgenode_client_")
-        forged = "Bearer edgenode_client_" + base64url(neighbor.public.raw + unbase64url(renamed)[32:])
+        renamed = thief.profile["signedLogin"].removeprefix(LOGIN_PREFIX)
+        forged = f"Bearer {LOGIN_PREFIX}" + base64url(neighbor.public.raw + unbase64url(renamed)[32:])
         self.expect(thief.ask(member, "GET", SELF, headers={"Authorization": forged}), 401)
 
     def test_at_an_enrolled_site(self):

@@ -2036,6 +2036,7 @@ components:
         token: {type: string, description: The text of a new token. It cannot be shown again.}
         changed: {type: boolean, description: "After a change, whether it has altered the site list."}
         existed: {type: boolean, description: True if the site or imaging token to add was already there.}
+        secured_sites: {type: array, items: {type: string}, description: "After `secure-clients`: the names of the sites that it has changed."}
         revoked_nodes:
           type: array
           items: {$ref: "#/components/schemas/SiteNode"}
@@ -2092,6 +2093,7 @@ components:
         ca: {type: string, enum: [head-office, shared], description: Who has the key of the site's CA. Absent until a node has joined.}
         networks: {type: array, items: {type: string}, description: The networks that the head office's certificates for the site cover.}
         pin: {type: string, description: "The key of the nodes' certificates, for curl's `--pinnedpubkey`. Absent in the list of all sites."}
+        accepts_legacy_clients: {type: boolean, description: True if the site accepts the client credentials of release 0.6.0. Otherwise absent.}
         uncertified_nodes: {type: array, items: {type: string}, description: The nodes that have no certificate for their address.}
         settings: {$ref: "#/components/schemas/SiteSettings"}
 
