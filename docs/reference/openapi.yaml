@@ -2202,7 +2202,7 @@ components:
           type: string
           enum: [add, imaging, set, token, replace, remove, adopt, revoke, client-token, remove-client, secure-clients, revoke-signer]
           description: The subcommand of `edgenode site`. `imaging` corresponds to `site add --imaging`, `client-token` to `site token --client`, `remove-client` to `site remove --client`, and `revoke-signer` to the option `--stolen`.
-        name: {type: string, description: A site's name; a pattern for `imaging`, `adopt` and `secure-clients`; a token's ID for `revoke`.}
+        name: {type: string, description: "A site's name; a pattern for `imaging`, `adopt` and `secure-clients`; a token's ID for `revoke`."}
         node: {type: string, description: "The name or key of the only node to replace or remove, or the key to adopt."}
         labels: {type: array, items: {type: string}, description: Labels to add. Each replaces those with the same key.}
         remove_labels: {type: array, items: {type: string}, description: "Labels, or keys of labels, to remove."}
