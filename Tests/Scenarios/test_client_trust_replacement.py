@@ -48,7 +48,7 @@ class Cluster(TrustScenario):
         till = self.till(token)
 
         two.stop()
-        self.fails(one, "--stolen needs a member", "cluster", "revoke", "--stolen", two.join_token)
+        self.fails(one, "--stolen needs a member", "cluster", "revoke", "--stolen", "--renew")
         one.command("cluster", "revoke", "n2")
         wait_until(lambda: unrelated.refresh(one) and key_of(two) in str(unrelated.profile["removedMembers"]), "the member is revoked")
         self.expect(signed.refresh(one), 200)
@@ -66,6 +66,19 @@ class Cluster(TrustScenario):
         till.command("join", "-", "--no-configure", stdin=own)
         till.start()
         self.assert_pulls(till, one)
+
+    def test_the_same_holds_for_a_member_that_is_revoked_by_its_single_use_token(self) -> None:
+        one = self.founder()
+        two = self.invited(one, "n2")
+        token = self.client_token(one)
+        unrelated, signed = self.admitted(token, one, "unrelated"), self.admitted(token, two, "signed")
+        two.stop()
+        one.command("cluster", "revoke", two.join_token)
+        wait_until(lambda: unrelated.refresh(one) and "revocations" in unrelated.profile["roster"], "the member is revoked")
+        self.expect(signed.refresh(one), 200)
+        one.command("cluster", "revoke", "--stolen", two.join_token)
+        self.wait_for_status(signed, one, 410)
+        self.expect(unrelated.refresh(one), 200)
 
 
 class Site(TrustScenario):

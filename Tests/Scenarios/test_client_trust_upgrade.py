@@ -8,9 +8,10 @@ from client_protocol import SELF, SimulatedTill, Token
 from harness import PROGRAM, Node, wait_until
 from member_trust import DAY, TrustScenario, advice, restart, take_address
 from requirements import V060, needs_root, needs_v060
-from rollouts import FAST
+from rollouts import FAST, wait_until_ok
 from test_released_fleet import ReleasedFleet
 from test_site_agreement import set_clock
+from test_site_join import enrollment as site_enrollment
 
 
 def has_changed_over(till: Node) -> bool:
@@ -69,6 +70,7 @@ class StoredFleet(ReleasedFleet, TrustScenario):
         restart(member)
         till.start()
         wait_until(lambda: has_changed_over(till), "the till has changed over")
+        wait_until(lambda: "voucher" in site_enrollment(member)["profile"], "the member has fetched its voucher")
         self.expect(old.refresh(member), 200)
         late = self.till(token.text, "till-2")
         self.assertTrue(has_changed_over(late))
@@ -193,9 +195,18 @@ class MixedSite(MixedScenario):
 
         restart(hq)
         new_token = self.site("token", "shop", "--client", *addresses_of(old, new))["token"]
-        self.admitted(new_token, new)
         tills += self.check_every_mix([new_token], old, new)
 
         restart(old)
         self.admitted(new_token, old)
         self.check_securing(tills, old_token, new_token, ["site", "secure-clients", "shop"], hq)
+
+    def test_a_node_of_a_new_site_serves_client_nodes_once_it_is_upgraded(self) -> None:
+        self.head_office(self.table)
+        node = self.site_node(self.add_site("shop"), "shop-1", V060)
+        token = self.site_client_token(node)
+        self.assertIn("upgrade the site's nodes", self.failed_join(token, 69))
+        wait_until_ok(self.hq, "shop")
+        restart(node)
+        self.admitted(token, node)
+        self.assert_pulls(self.till(token), node)

@@ -132,7 +132,7 @@ import Testing
         switch cause {
         case .refusedLogin: link.reportFailures[first] = .unauthorized("401")
         case .removal: link.view.profile?.isRemoved = true
-        case .profileOfOlderRelease: link.view.profile?.lacksRemovedNodes = true
+        case .profileOfOlderRelease: link.view.profile?.lacksUnhashedFields = true
         case .failedVerification: link.send(.verificationFailed)
         }
         link.announceNews()

@@ -60,8 +60,8 @@ package struct ProfileView: Sendable {
     package var baseHash: [UInt8]
     /// Whether the node has learned that it was removed from its site.
     package var isRemoved = false
-    /// Release 0.5.0 has saved the profile without the removed nodes, which the hash does not cover.
-    package var lacksRemovedNodes = false
+    /// An earlier release has saved the profile without fields that the hash does not cover, such as the node's voucher.
+    package var lacksUnhashedFields = false
 
     package init(hash: [UInt8], baseHash: [UInt8]) {
         self.hash = hash

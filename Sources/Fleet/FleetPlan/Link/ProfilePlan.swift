@@ -105,7 +105,7 @@ struct ProfilePlan: Sendable {
     private func isCurrent(_ profile: ProfileView, for offer: Offer) -> Bool {
         // A removal does not change the hash, so only a download shows that it was undone.
         guard case .hash(let hash) = offer, !profile.isRemoved else { return false }
-        if profile.lacksRemovedNodes, !hasDownloaded { return false }
+        if profile.lacksUnhashedFields, !hasDownloaded { return false }
         return hash == (savedHash ?? profile.hash) || hash == profile.baseHash
     }
 

@@ -167,7 +167,7 @@ package struct FleetEnvironment: Sendable {
         guard let enrollment = configuration.enrollment else { return nil }
         var view = ProfileView(hash: enrollment.profile.hash, baseHash: enrollment.profile.baseHash)
         view.isRemoved = enrollment.profile.hasRemoved(enrollment.key)
-        view.lacksRemovedNodes = enrollment.profile.removedNodes == nil
+        view.lacksUnhashedFields = enrollment.profile.removedNodes == nil || enrollment.profile.voucher == nil
         return view
     }
 
