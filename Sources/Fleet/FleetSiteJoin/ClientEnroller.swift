@@ -197,8 +197,9 @@ package struct ClientEnroller: Sendable {
         var contacts = await contact(token.addresses)
         if Self.members(among: contacts).isEmpty {
             let port = configuration.clientProfile?.discoveryPort
-            contacts += await contact(
-                SiteDiscovery.addresses(of: tokenTags, known: token.addresses, port: port))
+            let found = await SiteDiscovery.addresses(of: tokenTags, known: token.addresses, port: port)
+            contacts.removeAll { found.contains($0.0) }
+            contacts += await contact(found)
         }
         return (Self.members(among: contacts), contacts)
     }
