@@ -34,9 +34,9 @@ struct MemberTrustTests {
     /// - Parameter renewing: the node to which the root issues the certificate, in place of a new one that joins.
     private func node(
         roles: Roles = .trustedInZone, issued: UInt64 = 1000, renewing: Node? = nil,
-        root signer: NodeKey? = nil
+        root signer: NodeKey? = nil, key: NodeKey? = nil
     ) throws -> Node {
-        let key = try renewing?.signer.key ?? NodeKey.generate()
+        let key = try key ?? renewing?.signer.key ?? NodeKey.generate()
         let oneTime = try NodeKey.generate()
         let time = Date(seconds: issued)
         let invitation = InvitationCertificate(
@@ -144,6 +144,8 @@ struct MemberTrustTests {
         trust.learn(from: profile(listing: honest, before))
         #expect(refusal(before.proof(vouchers), trust) == .trustWithheld)
         #expect(refusal(granted.proof(vouchers), trust) == nil)
+        let rejoined = try node(issued: 3000, key: before.signer.key)
+        #expect(refusal(rejoined.proof(vouchers), trust) == .trustWithheld)
     }
 
     @Test func thePinFollowsRotationsAndRejectsAFork() throws {
@@ -186,6 +188,22 @@ struct MemberTrustTests {
         }
         let proof = nodes[5].proof(ledger.vouchers.map(\.value))
         for known in nodes { #expect(refusal(proof, trust(knowing: known)) == nil) }
+    }
+
+    @Test func aFullLedgerStillRecordsActiveSignersAndTheirWithdrawal() throws {
+        var ledger = MemberLedger(tag: tag)
+        let late = try node()
+        ledger.add(
+            signers: try (0..<MemberLedger.keyLimit).map { _ in MemberKey(try NodeKey.generate().id) } + [
+                late.key
+            ])
+        #expect(!ledger.hasSigner(late.id))
+        ledger.add(activeSigners: [late.key])
+        ledger.add(untrusted: [late.id], trusted: [])
+        ledger.add(untrusted: [], trusted: [])
+        #expect(ledger.hasSigner(late.id) && ledger.untrusted == [WireText(late.id)])
+        ledger.add(untrusted: [late.id], trusted: [late.id])
+        #expect(ledger.untrusted.isEmpty)
     }
 
     @Test func aCertificateCarriesTheLargestProof() throws {

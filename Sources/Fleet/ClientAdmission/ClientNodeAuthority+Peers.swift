@@ -13,16 +13,18 @@ extension ClientNodeAuthority {
     }
 
     /// Brings the members and their addresses up to date, which takes a few seconds if a peer hangs.
-    func updateMembers(inAllZones: Bool = false) async {
+    func updateMembers() async {
         if !isInUse.value { isInUse.update { $0 = true } }
         await refresh()
-        await askPeers(inAllZones: inAllZones)
+        await askPeers()
     }
 
-    private func askPeers(inAllZones: Bool = false) async {
+    private func askPeers() async {
         guard let cluster, let standing = try? standing() else { return }
         let neighbors = Set(standing.members.compactMap { try? NodeID(parsing: $0.key) })
-        let keys = inAllZones ? neighbors.union(standing.roster.members.map(\.value.node)) : neighbors
+        // A machine may use a token in any zone, whose members then need the voucher of the token's creator.
+        let hasToken = Int64(time(nil)) < state.withLock { $0.tokenExpiry }
+        let keys = hasToken ? neighbors.union(standing.trusted.map(\.node)) : neighbors
         let peers = cluster.gossip.members.filter { $0.state == .alive && keys.contains($0.node) }.map {
             MemberAddresses.Sighting(key: $0.node, incarnation: $0.incarnation, endpoint: $0.endpoint)
         }
@@ -36,15 +38,12 @@ extension ClientNodeAuthority {
                         peer.key, voucher: standing.voucher(for: peer.key), over: network)
                 )
             }) ?? []
-        let ledgers = replies.compactMap { _, reply in reply?.ledger?.tag == standing.roster.tag ? reply : nil
-        }
-        if !ledgers.isEmpty {
-            await refresh(vouchers: ledgers.map(\.vouchers), signers: ledgers.flatMap(\.signers))
-        }
+        let news = replies.compactMap(\.1).compactMap { LedgerNews($0, tag: standing.roster.tag) }
+        if !news.isEmpty { await refresh(adding: news) }
         let hasChanged = state.withLock { state in
             let before = state.peers.addresses
             for (peer, reply) in replies { state.peers.record(reply, from: peer, at: .now) }
-            state.peers.keep(only: Set((standing.members + standing.removedMembers).map(\.key)))
+            state.peers.keep(only: Set(keys.map(\.description) + standing.removedMembers.map(\.key)))
             return state.peers.addresses != before
         }
         if hasChanged { changes.update { $0 += 1 } }
@@ -59,9 +58,11 @@ extension ClientNodeAuthority {
             offered.isSigned(for: standing.roster.tag), let voucher = standing.voucher(for: offered.issuer)
         else { return }
         if state.withLock({ $0.ledger?.vouchers.contains(WireText(offered)) }) != true {
-            await refresh(vouchers: [[offered]])
+            await refresh(adding: [LedgerNews(vouchers: [offered])])
         }
         reply.voucher = WireText(voucher)
+        let caller = cluster?.gossip.members.first { $0.node == offered.issuer }
+        guard caller == nil || caller?.zone == cluster?.gossip.credentials.zone else { return }
         reply.ledger = state.withLock { $0.ledger }
     }
 
@@ -71,8 +72,9 @@ extension ClientNodeAuthority {
     ///   - addresses: the addresses for the token, or none for those of this node and its zone's other members.
     /// - Throws: `CommandFailure` with the remedy.
     package func invite(lifetime: Int64, addresses: [String]) async throws -> (ClientToken, ClientGrant) {
-        // A machine may use the token in any zone, whose members then need this node's voucher.
-        await updateMembers(inAllZones: true)
+        let now = Int64(time(nil))
+        state.withLock { $0.tokenExpiry = max($0.tokenExpiry, now + lifetime) }
+        await updateMembers()
         let standing: MemberStanding
         do { standing = try self.standing() } catch {
             throw CommandFailure(.configuration, error.description)
@@ -91,7 +93,6 @@ extension ClientNodeAuthority {
                 "no member accepts connections from other machines; set node.listen = [\"[::]:4890\"] and restart the "
                     + "node, or name its address with --address HOST:PORT")
         }
-        let now = Int64(time(nil))
         let grant = ClientGrant(issued: now, expires: now + lifetime)
         let rules = standing.rules
         let signed = ClientToken.Signed(

@@ -35,6 +35,8 @@ package final class ClientNodeAuthority: ClientNodeLogins {
         var identities: ServerIdentities?
         var ledger: MemberLedger?
         var peers = MemberAddresses()
+        /// When the last client token that this node has created expires, in seconds since 1970.
+        var tokenExpiry: Int64 = 0
         /// The logins that the standing has accepted, by their text, because each request has one.
         var logins: [String: SignedLogin] = [:]
         /// The client nodes that were refused because their token is revoked, which names no keys.
@@ -149,11 +151,22 @@ package final class ClientNodeAuthority: ClientNodeLogins {
                     state.logins[token] = login
                 }
             }
+            recordSigner(of: login, at: standing)
             return login
         } catch {
             if case .removed(let key) = error, !standing.rules.isRemoved(key) { noteRefusal(of: key) }
             throw ClientRequestFailure(error, at: standing)
         }
+    }
+
+    /// Keeps a login valid after its signer is gone, even if the ledger had no room when that member joined.
+    private func recordSigner(of login: SignedLogin, at standing: MemberStanding) {
+        guard let ledger = state.withLock({ $0.ledger }) else { return }
+        let unrecorded = standing.loginSigners.filter {
+            $0.node == login.signer && !ledger.hasSigner($0.node)
+        }
+        guard !unrecorded.isEmpty else { return }
+        Task { await refresh(adding: [LedgerNews(activeSigners: unrecorded)]) }
     }
 
     private func noteRefusal(of key: NodeID) {
@@ -201,16 +214,15 @@ package final class ClientNodeAuthority: ClientNodeLogins {
     }
 
     /// Derives the standing again, and gives the server the certificates for it.
-    /// - Parameters:
-    ///   - vouchers: those that trusted peers have sent.
-    ///   - signers: those in the ledgers of trusted peers.
-    package func refresh(vouchers: [[Voucher]] = [], signers: [MemberKey] = []) async {
+    package func refresh() async { await refresh(adding: []) }
+
+    func refresh(adding news: [LedgerNews]) async {
         await refreshing.locked { @Sendable [self] in
             guard let configuration = state.withLock({ $0.environment?.configuration }) else { return }
             var standing = await MemberStanding.current(of: key, configuration, cluster: cluster)
             var identities: ServerIdentities?
             if var current = try? standing.get() {
-                let ledger = await updateLedger(of: &current, vouchers: vouchers, signers: signers)
+                let ledger = await updateLedger(of: &current, news: news)
                 standing = .success(current)
                 do {
                     identities = try await StateFile.onThread { [current] in
@@ -235,14 +247,14 @@ package final class ClientNodeAuthority: ClientNodeLogins {
         }
     }
 
-    private func updateLedger(of standing: inout MemberStanding, vouchers: [[Voucher]], signers: [MemberKey])
+    private func updateLedger(of standing: inout MemberStanding, news: [LedgerNews])
         async -> MemberLedger
     {
         let tag = standing.roster.tag
         let known = state.withLock { $0.ledger?.tag == tag ? $0.ledger : nil }
         let before = if let known { known } else { await ledgerFile.load(for: tag) }
         var ledger = before
-        standing.merge(into: &ledger, vouchers: vouchers, signers: signers)
+        standing.merge(into: &ledger, news: news)
         if ledger != before { await ledgerFile.save(ledger) }
         state.withLock { [ledger] in $0.ledger = ledger }
         return ledger

@@ -33,7 +33,8 @@ struct MemberStanding: Sendable {
     private var headOffice: [NodeID] = []
     private var headOfficeVoucher: Voucher?
     private var formerMembers: [MemberKey] = []
-    private var withheld: Set<NodeID> = []
+    private var withheld: [NodeID] = []
+    private(set) var loginSigners: [MemberKey] = []
 
     var isEnrolled: Bool { certificate == nil }
 
@@ -98,7 +99,9 @@ struct MemberStanding: Sendable {
         }
         site = profile.site.name
         members = profile.site.nodes.map { ClientProfile.Member(key: $0.key, name: $0.name) }
-        removedMembers = (profile.removedNodes ?? []).map { ClientProfile.Member(key: $0.key, name: $0.name) }
+        let named = (profile.removedNodes ?? []).map { ClientProfile.Member(key: $0.key, name: $0.name) }
+        let further = Set((profile.formerKeys ?? []).map { "\($0.value)" }).subtracting(named.map(\.key))
+        removedMembers = named + further.map { ClientProfile.Member(key: $0) }
         trusted = members.compactMap { try? MemberKey(NodeID(parsing: $0.key)) }
         signers = []
         certificate = nil
@@ -140,7 +143,7 @@ struct MemberStanding: Sendable {
         let nearestFirst = others.filter { $0.zone == own.zone } + others.filter { $0.zone != own.zone }
         let untrusted = nearestFirst.filter(\.roles.isTrustWithheld)
         trusted = ([own] + nearestFirst.filter { !$0.roles.isTrustWithheld }).map(MemberKey.init)
-        withheld = Set(untrusted.map(\.node))
+        withheld = untrusted.map(\.node)
 
         let peers = gossip.members.filter { !revoked.members.contains($0.node) }
         let neighbors = peers.filter { $0.zone == own.zone && !$0.roles.isTrustWithheld }
@@ -178,19 +181,19 @@ struct MemberStanding: Sendable {
         return isRejected && !gossip.members.contains { $0.state == .alive }
     }
 
-    /// Records the present members in the ledger, and lets the rules accept the ledger's signers.
-    /// The other parameters are from trusted peers.
-    mutating func merge(into ledger: inout MemberLedger, vouchers: [[Voucher]], signers learned: [MemberKey])
-    {
-        ledger.add(signers: trusted + formerMembers + learned)
-        let current = Set(headOffice + trusted.map(\.node))
-        for batch in [[headOfficeVoucher].compactMap(\.self)] + vouchers {
-            ledger.add(vouchers: batch, owner: rules.signer.key.id, current: current)
+    /// Records the present members and what trusted peers have sent, and lets the rules accept the ledger's signers.
+    mutating func merge(into ledger: inout MemberLedger, news: [LedgerNews]) {
+        let present = Set(trusted.map(\.node))
+        ledger.add(signers: trusted + formerMembers + news.flatMap(\.signers))
+        ledger.add(activeSigners: news.flatMap(\.activeSigners))
+        ledger.add(untrusted: withheld + news.flatMap(\.untrusted), trusted: present)
+        for batch in [[headOfficeVoucher].compactMap(\.self)] + news.map(\.vouchers) {
+            ledger.add(vouchers: batch, owner: rules.signer.key.id, current: present.union(headOffice))
         }
-        let signers = trusted + formerMembers + ledger.signers.map(\.value)
+        loginSigners = trusted + formerMembers + (ledger.signers + ledger.activeSigners).map(\.value)
         // The machines that a member admitted while it was trusted stay, but it admits no further ones.
-        let issuers = isEnrolled ? Set(headOffice) : Set(signers.map(\.node)).subtracting(withheld)
-        rules.accept(tokenIssuers: issuers, loginSigners: signers)
+        let issuers = Set(loginSigners.map(\.node)).subtracting(withheld + ledger.untrusted.map(\.value))
+        rules.accept(tokenIssuers: isEnrolled ? Set(headOffice) : issuers, loginSigners: loginSigners)
     }
 
     func proof(with ledger: MemberLedger) -> MemberProof {

@@ -18,12 +18,9 @@ package enum PeerClientQuery {
         package var clientNodes: [ClientProfile.Member]?
         /// Set if the query has a `voucher`, unless the member runs release 0.6.0.
         var canVouch: Bool?
-        /// The member's voucher for the caller, and its ledger. Both are nil unless it trusts the caller.
+        /// The member's voucher for the caller, and its ledger. Both are nil unless it trusts the caller, and the ledger is only for its own zone.
         var voucher: WireText<Voucher>?
         var ledger: MemberLedger?
-
-        var vouchers: [Voucher] { ([voucher].compactMap(\.self) + (ledger?.vouchers ?? [])).map(\.value) }
-        var signers: [MemberKey] { ledger?.signers.map(\.value) ?? [] }
     }
 
     /// Returns the client nodes whose name is `text`, or whose key begins with it.

@@ -251,9 +251,26 @@ package final class SiteNodes: Sendable {
         }
     }
 
+    /// A member that was upgraded after the signer of the login had gone does not know that signer. It signs a new login
+    /// for that of release 0.6.0.
+    private func requestProfile(from server: SiteServer, at address: String) async throws(UpstreamFailure)
+        -> ClientProfile
+    {
+        do { return try await connection(to: server, at: address).profile() } catch {
+            guard case .refused(let refusal) = error, refusal.status == 401, server.proof != nil,
+                var enrollment = selection.value.enrollment, enrollment.trust?.acceptsLegacy == true,
+                enrollment.signedLogin.take() != nil
+            else { throw error }
+            let credentials = SiteNodeConnection.Credentials(for: server, enrollment)
+            let timeouts = connections.withLock { $0.timeouts }
+            return try await SiteNodeConnection(to: address, credentials, timeouts: timeouts, link: link)
+                .profile()
+        }
+    }
+
     private func profile(from server: SiteServer, at address: String) async -> SiteNodeSelection.Answer {
         do throws(UpstreamFailure) {
-            return .profile(try await connection(to: server, at: address).profile(), from: server)
+            return .profile(try await requestProfile(from: server, at: address), from: server)
         } catch {
             if case .refused(let refusal) = error, refusal.status == ClientProfile.removedStatus {
                 return .removal

@@ -147,17 +147,26 @@ struct ClientNodeEdit {
         reply.securedSites = open.map(\.name).sorted()
     }
 
-    /// A name means the present node of that name, or else the former ones.
     private mutating func revokeSigners() throws {
         guard let id = index.site(named: change.name)?.key else {
             return try change.acceptAbsence(
                 "the site list has no site \(QuotedText(change.name)) (see edgenode site list)")
         }
-        func isWanted(_ node: SiteRecord.Node) -> Bool {
-            change.node.map([node.name, node.key].contains) ?? true
+        var nodes = index.members(.site(id)).map(\.node)
+        let all = index.allMembers(.site(id)).values.map(\.value.node)
+        if let wanted = change.node {
+            nodes = all.filter { [$0.name, $0.key].contains(wanted) }
+            let keys = Set(nodes.map(\.key)).sorted()
+            // The machine that has replaced the stolen one may have its name.
+            guard keys.count < 2 else {
+                throw CommandFailure(
+                    .usage,
+                    "\(change.name) has had \(keys.count) nodes named \(QuotedText(wanted)); use the key of the stolen one "
+                        + "(edgenode site show has the present one): \(keys.abbreviatedList(limit: 16))")
+            }
+        } else if nodes.isEmpty {
+            nodes = all
         }
-        var nodes = index.members(.site(id)).map(\.node).filter(isWanted)
-        if nodes.isEmpty { nodes = index.allMembers(.site(id)).values.map(\.value.node).filter(isWanted) }
         guard !nodes.isEmpty else {
             return try change.acceptAbsence(
                 "\(change.name) has never had the node \(QuotedText(change.node ?? "")) (see edgenode site show \(change.name))"

@@ -57,7 +57,7 @@ package struct MemberTrust: Codable, Sendable, Equatable {
             guard let certificate = proof.certificate, certificate.node == proof.member,
                 roots.verifies(certificate), certificate.joined <= certificate.invitation.deadline
             else { throw .invalidCertificate }
-            let isWithdrawn = withdrawal(of: proof.member).map { !certificate.isIssued(after: $0) } ?? false
+            let isWithdrawn = withdrawal(of: proof.member).map { !certificate.isRenewal(after: $0) } ?? false
             guard !certificate.roles.isTrustWithheld, !isWithdrawn else { throw .trustWithheld }
         }
         guard !isRevoked(member) else { throw .revoked }
@@ -127,7 +127,7 @@ package struct MemberTrust: Codable, Sendable, Equatable {
         // A member that has just lost the trust may have named keys that the others do not know.
         let earlier = self == before ? known : []
         if let granted = proof?.certificate {
-            withdrawals.removeAll { $0.value.node == granted.node && granted.isIssued(after: $0.value) }
+            withdrawals.removeAll { $0.value.node == granted.node && granted.isRenewal(after: $0.value) }
         }
         let added = roster.members.prefix(MemberRoster.limit).filter { !earlier.contains($0) }
         known = Array((added + earlier).filter { !isRefused($0.value) }.prefix(Self.knownLimit))
@@ -143,7 +143,7 @@ package struct MemberTrust: Codable, Sendable, Equatable {
         for certificate in offered.prefix(MemberRoster.limit) {
             // The holder of any other invitation can certify every key.
             guard certificate.isRenewal, certificate.roles.isTrustWithheld,
-                withdrawal(of: certificate.node).map(certificate.isIssued) != false,
+                withdrawal(of: certificate.node).map(certificate.isRenewal(after:)) != false,
                 roots.verifies(certificate)
             else { continue }
             withdrawals.removeAll { $0.value.node == certificate.node }
@@ -154,7 +154,8 @@ package struct MemberTrust: Codable, Sendable, Equatable {
 }
 
 extension NodeCertificate {
-    fileprivate func isIssued(after other: NodeCertificate) -> Bool {
-        invitation.issued > other.invitation.issued
+    /// Only the root can supersede its withdrawal. The holder of any later join token can certify the same key.
+    fileprivate func isRenewal(after other: NodeCertificate) -> Bool {
+        isRenewal && invitation.issued > other.invitation.issued
     }
 }

@@ -72,12 +72,17 @@ extension InventoryIndex {
             .first
     }
 
-    /// Returns the keys of the nodes that have joined a site and are no longer in it, the newest first.
+    /// Returns the keys of the nodes that were removed from a site: the stolen ones, and then the newest.
     package func formerKeys(of site: SiteRecord) -> [NodeID] {
-        let current = Set(site.nodes.map(\.key))
-        let nodes = allMembers(.site(site.id)).values.map(\.value.node).filter { !current.contains($0.key) }
-        return nodes.sorted { ($0.enrolled, $0.key) > ($1.enrolled, $1.key) }
-            .prefix(MemberRoster.limit).compactMap { try? NodeID(parsing: $0.key) }
+        let kept = keptKeys(of: site)
+        let nodes = allMembers(.site(site.id)).values.map(\.value.node).filter { !kept.contains($0.key) }
+        let keys = nodes.sorted { ($0.enrolled, $0.key) > ($1.enrolled, $1.key) }.compactMap {
+            try? NodeID(parsing: $0.key)
+        }
+        let ended = removedClientNodes(ofSite: site.id)
+        let stolen = Set(keys.filter { ended["\(ClientSigner.revocationID(of: $0))"] != nil })
+        return Array(
+            (keys.filter(stolen.contains) + keys.filter { !stolen.contains($0) }).prefix(MemberRoster.limit))
     }
 
     /// Whether a write removes a client node or revokes a client token.
