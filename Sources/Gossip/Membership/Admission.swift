@@ -121,12 +121,19 @@ extension ClusterView {
     private func withLatestCertificate(_ certifiedRecord: CertifiedMemberRecord, of position: Int?)
         -> CertifiedMemberRecord
     {
-        guard let position,
-            members[position].certifiedRecord.certificate?.replaces(certifiedRecord.certificate) == true,
+        guard let position, let known = members[position].certifiedRecord.certificate,
+            let shown = certifiedRecord.certificate, known.replaces(shown) || evades(known, with: shown),
             isAdmitted(position)
         else { return certifiedRecord }
-        return CertifiedMemberRecord(
-            record: certifiedRecord.record, certificate: members[position].certifiedRecord.certificate)
+        return CertifiedMemberRecord(record: certifiedRecord.record, certificate: known)
+    }
+
+    /// Whether an untrusted member presents a certificate that it may have backdated with another, expired invitation.
+    private func evades(_ known: NodeCertificate, with shown: NodeCertificate) -> Bool {
+        guard known.roles.contains(.untrustedInZone), known.serial != shown.serial, !shown.isRenewal,
+            let deadline = shown.serial.sharedUntil
+        else { return false }
+        return trusted > deadline.addingTimeInterval(Self.acquaintance)
     }
 
     /// Returns the member's certified record if its known certificate supersedes `certificate`; otherwise
