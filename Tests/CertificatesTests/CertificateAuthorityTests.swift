@@ -18,6 +18,21 @@ struct CertificateAuthorityTests {
         #expect(try authority().permits(host) == isPermitted)
     }
 
+    @Test(arguments: [
+        ("ghcr.io", true), ("a.ghcr.io", false), ("gcr.io", true), ("eu.gcr.io", true),
+        ("a.eu.gcr.io", false),
+        ("quay.io", false), ("192.0.2.7", true), ("192.0.2.8", false), ("2001:db8::1", false),
+    ])
+    func permitsOnlyTheListedHosts(name: String, isPermitted: Bool) throws {
+        let hosts = ["ghcr.io", "gcr.io", "eu.gcr.io", "192.0.2.7"].compactMap { HostName($0) }
+        let host = try #require(HostName(name))
+        #expect(
+            try CertificateAuthority(key: PrivateKey(), permitting: NameConstraint.only(hosts)).permits(host)
+                == isPermitted)
+        #expect(
+            try !CertificateAuthority(key: PrivateKey(), permitting: NameConstraint.only([])).permits(host))
+    }
+
     @Test func aCertificateIsValidFrom1970UntilItExpiresAndOnlyUnderItsRoot() throws {
         let (issuer, other, now) = (try authority(), try authority(), 1_800_000_000)
         let end = now + 86_400

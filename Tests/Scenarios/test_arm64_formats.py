@@ -90,6 +90,7 @@ SCENARIOS = {
     "site-reports": ["test_site_reports.ConfiguredByHand.test_a_stored_table_keeps_its_clones"],
     "site-rollback": ["test_site_agreement.Released"],
     "site-scopes": ["test_site_scope.HeadOffice.test_the_fixture_keeps_its_scopes_after_a_change_by_release_0_4_0"],
+    "store-owner": ["test_withheld_content.ClientNodes.test_the_released_record_is_read_and_a_damaged_one_opens_nothing"],
     "store-profiles": ["test_survival.Figure.test_the_stored_history_makes_a_node_the_place_for_copies"],
     "tls-grants": ["test_tls_grants.Grants.test_the_released_format_opens"],
     "vulnerabilities": ["test_vulnerabilities.Released"],

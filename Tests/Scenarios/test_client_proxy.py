@@ -208,6 +208,18 @@ class Docker(ProxyScenario):
         self.start()
         wait_until(lambda: self.reached(f"{REGISTRY}:5000") == "node", "the node takes the tunnel")
 
+    def test_a_later_registry_passes_through_until_dockerd_has_restarted(self):
+        self.serve(Server(lambda connection: connection.sendall(b"registry"), REGISTRY, 5000))
+        settings = json.loads((ROOT / "Tests/Data/releases/store-owner/proxy-settings.json").read_text())
+        settings["restart"]["pidFile"] = str(self.root / "docker.pid")
+        self.write("etc/edgenode/proxy/settings.json", json.dumps(settings))
+        self.tunnel_server("node", port=4890)
+        self.start()
+        wait_until(lambda: self.reached("quay.example:443") == "node", "the node takes a tunnel")
+        self.assertEqual(self.reached(f"{REGISTRY}:5000"), "registry")
+        self.write("docker.pid", "7")
+        wait_until(lambda: self.reached(f"{REGISTRY}:5000") == "node", "the node takes the later registry")
+
     def test_docker_reaches_the_registry_whatever_is_wrong_with_the_node(self):
         registry = self.named_server("registry", REGISTRY)
         silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))

@@ -170,6 +170,7 @@ class OwnProxy(Shop):
 
         self.roll_out("base", f"{LATER}/retail/base:1")
         wait_until(lambda: LATER in till.run("cat /etc/hosts"), "the till learns of the registry")
+        till.run("systemctl restart docker")
         with self.dead_link():
             till.run(f"mkdir context && printf 'FROM {LATER}/retail/base:1\\nCOPY Dockerfile /\\n' >context/Dockerfile")
             till.run("DOCKER_BUILDKIT=1 docker build context")
