@@ -5,10 +5,8 @@ import Support
 
 /// The buffer sizes for reading from clients.
 enum ReadSize {
-    /// A connection can exceed its claims on the `InputBudget` by one such read.
-    static let largestRequestRead = 16 << 10
-    static let requests = AdaptiveRecvByteBufferAllocator(
-        minimum: 1024, initial: 2048, maximum: largestRequestRead)
+    /// A connection can exceed its claims on the `InputBudget` by one such read, and keeps its buffer while it waits.
+    static let requests = AdaptiveRecvByteBufferAllocator(minimum: 1024, initial: 2048, maximum: 8 << 10)
     /// For admitted uploads. The maximum is the amount that may be buffered for the reader. Large reads are
     /// cheaper, and a piece that is read while another is still buffered has to be copied.
     static let upload = AdaptiveRecvByteBufferAllocator(

@@ -11,6 +11,8 @@ struct InputClaims {
 extension HTTPConnection {
     /// How far a sender may fall behind its deadline's pace while others wait for its memory.
     private static let contendedLag = TimeAmount.seconds(10)
+    /// The bytes that a read which was already under way can add: a TLS record, and the read itself.
+    private static let largestOvershoot = 32 << 10
 
     /// Claims the rest of the current request if the connection needs more input and may not read it.
     func claimRest() {
@@ -22,7 +24,7 @@ extension HTTPConnection {
     /// closes its side.
     /// - Returns: False if there is no room for it.
     func claimUnrequestedInput() -> Bool {
-        guard reader.excess > 2 * ReadSize.largestRequestRead else { return true }
+        guard reader.excess > Self.largestOvershoot else { return true }
         return claims?.awaited == nil && claim(2 * reader.excess)
     }
 
