@@ -151,6 +151,7 @@ class Outages(ShopScenario):
         self.till.run("GONOSUMDB=example.com go mod download example.com/a@v1.0.0")
         self.first.start()
 
+        self.wait_for_refresh()
         self.host_modules("git.example/Team")
         self.refresh_until("go env GONOSUMDB | grep -q git.example")
         settings = "go env GOPROXY; su ann -c 'go env GOPROXY'; sed -n 's/^GOPROXY=//p' /etc/skel/.config/go/env"

@@ -16,7 +16,6 @@ from networks import Namespace, Network
 from requirements import needs_root, needs_tools
 from rollouts import FAST
 from test_site_join import data
-from upstreams import module_zip
 
 GO = (ROOT / ".cache/go/1.27.3").resolve()
 FIXTURE = ROOT / "Tests/Data/releases/client-refresh/refresh"
@@ -204,9 +203,11 @@ class ShopScenario(Scenario):
 
     def host_modules(self, prefix, more=""):
         """Extends the head office with a prefix of private modules, and publishes one."""
-        self.extend_head_office(f'{more}[[go.hosted]]\nmodules = ["{prefix}"]\npush = ["token:ci"]\n')
-        escaped = re.sub("[A-Z]", lambda letter: "!" + letter[0].lower(), prefix)
-        self.expect(self.hq.ask("PUT", f"/{escaped}/first/@v/v1.0.0.zip", self.hq.ci, module_zip(f"{prefix}/first")), 201)
+        self.extend_head_office(f'{more}[[go.hosted]]\nmodules = ["{prefix}"]\n')
+        source = self.hq.folder / "module"
+        source.mkdir(exist_ok=True)
+        (source / "go.mod").write_text(f"module {prefix}/first\n")
+        self.hq.command("publish", source, f"{prefix}/first@v1.0.0")
 
     def refresh_until(self, command):
         wait_until(lambda: self.refresh() and "yes" in self.till.run(f"{command} && echo yes", check=False), command)
