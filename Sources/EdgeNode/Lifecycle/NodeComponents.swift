@@ -155,6 +155,7 @@ final class NodeComponents: Sendable {
         ) { [replica = hosting.content.hosted] pattern in
             replica.hasModule { pattern.pattern.matches($0) }
         }
+        hosting.content.hosted.observeModules { [weak names] in names?.noteModuleChange() }
         let siteNodes = SiteNodes(configuration, link: bandwidth.link)
         let survey =
             siteNodes != nil

@@ -58,6 +58,7 @@ package final class LocalReplica: Sendable {
     let isMigrating: Bool
     private let log: HostedLogFile
     let audit: any AuditLog
+    private let moduleObserver = Mutex<(@Sendable () -> Void)?>(nil)
     private let run = UInt64.random(in: 1 ... .max)
 
     /// Reads the log. Call `configure` before anything else.
@@ -111,6 +112,11 @@ package final class LocalReplica: Sendable {
     /// Whether a module with such a path is published. `matches` runs under a lock.
     package func hasModule(where matches: (String) -> Bool) -> Bool {
         memory.withLock { $0.versionLists.hasModule(in: $0.state, where: matches) }
+    }
+
+    /// Calls `observer` after a version of a module was published or deleted.
+    package func observeModules(_ observer: @escaping @Sendable () -> Void) {
+        moduleObserver.withLock { $0 = observer }
     }
 
     /// Whether this node stores a hosted blob.
@@ -246,6 +252,8 @@ package final class LocalReplica: Sendable {
             memory.versionLists.update(keys, from: memory.state)
             return (keys, conflicts)
         }
+        let hasModule = keys.contains { if case .module = $0 { true } else { false } }
+        if hasModule { moduleObserver.withLock { $0 }?() }
         for (record, loser) in conflicts { report(loser, of: record) }
         return keys
     }

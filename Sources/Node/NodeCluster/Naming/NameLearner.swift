@@ -65,8 +65,8 @@ package final class NameLearner: NameChecker {
     private let started = ContinuousClock.now
     private let state: Mutex<State>
     private let isActive = Atomic(false)
-    /// Counts the calls of `follow`.
-    private let configurationCount = Watched(0)
+    /// Counts the calls of `follow` and `noteModuleChange`.
+    private let changeCount = Watched(0)
     private let updates = SingleFlight<Int, Bool>()
 
     /// Reads the stored names. A corrupt file that has no copy is moved aside.
@@ -143,7 +143,7 @@ package final class NameLearner: NameChecker {
                         isHeadOffice: headOffice.contains(parent), localHop: localHop, logger: logger)
             }
         }
-        configurationCount.update { $0 += 1 }
+        changeCount.update { $0 += 1 }
         for warning in configuration.unknownNameWarnings { logger.warning("\(warning)") }
         guard let cluster else { return }
         let (bytes, omitted) = configuration.announcement(salt: salt, byteLimit: MemberRecord.namesByteLimit)
@@ -155,17 +155,20 @@ package final class NameLearner: NameChecker {
         }
     }
 
+    /// Makes `run` check again which of the node's hosted patterns have a module.
+    package func noteModuleChange() { changeCount.update { $0 += 1 } }
+
     /// - Parameter server: nil when the node is stopping.
     package func serve(_ server: Server?) { state.withLock { $0.server = server } }
 
     /// Applies the names that the node has learned, until the task is cancelled.
     package func run() async {
         await PeriodicTask.run(every: .seconds(1)) {
-            let seen = configurationCount.value
+            let seen = changeCount.value
             await update()
             let hasSources =
-                cluster != nil || state.withLock { !$0.parents.isEmpty || $0.known.unpublished != nil }
-            if !hasSources, !collect() { _ = try? await configurationCount.wait { $0 != seen } }
+                cluster != nil || state.withLock { !$0.parents.isEmpty }
+            if !hasSources, !collect() { _ = try? await changeCount.wait { $0 != seen } }
         }
     }
 
