@@ -258,7 +258,7 @@ class PrintedSettings(Scenario):
 class ReservedPrefix(MachineScenario, ClientNodeScenario):
     def follows(self, till: Node, patterns: list[str]) -> dict[str, str]:
         facts = data_directory(till) / "setup.json"
-        wait_until(lambda: facts.exists() and json.loads(facts.read_text())["private_modules"] == patterns, f"the till has the patterns {patterns}", 60)
+        wait_until(lambda: facts.exists() and sorted(json.loads(facts.read_text())["private_modules"]) == patterns, f"the till has the patterns {patterns}", 60)
         self.clients("update")
         return self.settings()
 
@@ -276,7 +276,13 @@ class ReservedPrefix(MachineScenario, ClientNodeScenario):
         self.expect(hq.ask("PUT", "/corp.example/lib/@v/v1.0.0.zip", hq.ci, module_zip("corp.example/lib")), 201)
         self.assertEqual(self.follows(till, ["corp.example"]), {"GOPROXY": f"{MIRROR},direct", "GONOSUMDB": "corp.example"})
 
+        configuration = hq.folder / "cluster.toml"
+        hq.write(configuration.name, configuration.read_text() + '[[go.hosted]]\nmodules = ["new.example"]\npush = ["token:ci"]\n')
+        hq.command("reload")
+        self.expect(hq.ask("PUT", "/new.example/lib/@v/v1.0.0.zip", hq.ci, module_zip("new.example/lib")), 201)
+        self.assertEqual(self.follows(till, ["corp.example", "new.example"])["GONOSUMDB"], "new.example,corp.example")
+
         hq.stop()
         self.members[0].stop()
         self.members[0].start()
-        self.assertIn("GONOSUMDB='corp.example'", self.members[0].command("client-config", "go").stdout)
+        self.assertIn("GONOSUMDB='new.example,corp.example'", self.members[0].command("client-config", "go").stdout)

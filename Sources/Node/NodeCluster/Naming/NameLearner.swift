@@ -50,6 +50,8 @@ package final class NameLearner: NameChecker {
         var parents: [ParentNames] = []
         /// The patterns that only the node's own `[[go.hosted]]` tables make private.
         var hosted: [ModulePattern] = []
+        /// Their value at the last `apply`. A new one may get its first module before `known` has listed it as unpublished.
+        var appliedHosted: [ModulePattern] = []
         var haveMembersChanged = false
         /// The encoded names last read from each member's record.
         var announced: [NodeID: [UInt8]] = [:]
@@ -253,13 +255,13 @@ package final class NameLearner: NameChecker {
                 state.known.members[member.node.description] = try? HashedNames(parsing: member.names)
             }
             if state.known.members != previous { state.haveMembersChanged = true }
-            return state.known != state.applied
+            return state.known != state.applied || state.hosted != state.appliedHosted
         }
     }
 
     /// - Returns: whether the new names were applied.
     private func apply() async -> Bool {
-        let (known, stored, server) = state.withLock { ($0.known, $0.stored, $0.server) }
+        let (known, stored, server, hosted) = state.withLock { ($0.known, $0.stored, $0.server, $0.hosted) }
         guard let server else { return false }
         do { try await server.apply() } catch {
             logger.error(
@@ -277,7 +279,10 @@ package final class NameLearner: NameChecker {
                     metadata: ["reason": "\(error)"])
             }
         }
-        state.withLock { $0.applied = known }
+        state.withLock { state in
+            state.applied = known
+            state.appliedHosted = hosted
+        }
         return true
     }
 }
