@@ -25,6 +25,9 @@ package struct StoreView {
         (self.connection, self.environment, self.packFiles) = (connection, environment, packFiles)
     }
 
+    /// Returns the prefix of each former owner's `WithheldName`s.
+    package func withheldPrefixes() throws -> [String] { try connection.withheldPrefixes() }
+
     /// Returns at most `limit` names that start with `prefix` and sort after `name`, in bytewise order.
     package func names(prefix: String, after name: String, limit: Int) throws(StoreError) -> [ListedName] {
         try connection.all(

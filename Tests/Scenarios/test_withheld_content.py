@@ -199,6 +199,19 @@ class ClientNodes(Withholding):
         self.leave(box)
         self.assert_serves(box, PAYROLL, self.payroll, ANN)
 
+    def test_rm_deletes_a_withheld_repository_unless_it_is_pinned(self) -> None:
+        box = self.standalone()
+        box.start()
+        self.cache_payroll(box)
+        box.command("pin", f"{PAYROLL}:1")
+        self.become_client(box, self.seed_list_site())
+        layer = f"store/blobs/*/*/{self.payroll.layer_digest.partition(':')[2]}"
+        self.assertNotEqual(box.command("rm", PAYROLL, check=False).returncode, 0)
+        self.assertTrue(any(data_directory(box).glob(layer)))
+        box.command("unpin", f"{PAYROLL}:1")
+        box.command("rm", PAYROLL)
+        wait_until(lambda: not any(data_directory(box).glob(layer)), "the layer is deleted")
+
     def test_the_released_record_is_read_and_a_damaged_one_opens_nothing(self) -> None:
         box = self.standalone(more=OPEN_TO_CLIENTS)
         box.start()
@@ -269,6 +282,22 @@ class Members(Withholding):
         self.assert_serves(later, PAYROLL, self.payroll)
         self.assert_serves(later, f"{HOST}/hr/plans", plans)
         self.expect(later.ask("GET", MODULE), 200)
+
+    def test_a_damaged_membership_at_the_first_start_after_an_upgrade_withholds_nothing(self) -> None:
+        box = self.standalone(more=OPEN_TO_CLIENTS)
+        box.command("cluster", "init")
+        write_layout(box.folder / "layout", f"{PAYROLL}:1", self.payroll)
+        box.command("import", box.folder / "layout")
+        self.registry.down = True
+        forget_owner(box)
+        membership = data_directory(box) / "cluster/membership"
+        intact = membership.read_bytes()
+        membership.write_text("damaged")
+        box.start()
+        box.stop()
+        membership.write_bytes(intact)
+        box.start()
+        self.assert_serves(box, PAYROLL, self.payroll)
 
     def test_a_site_gets_neither_earlier_imports_nor_the_content_of_another_site(self) -> None:
         self.head_office(options=["--site-scope", "rollouts"])

@@ -52,7 +52,7 @@ final class PinResolver: Sendable {
             return PinnedContent(patterns: patterns, reached: [], originals: environment.originals)
         }
         let pinned = try await index.readers.read { connection in
-            let withheld = try Self.withheldPrefixes(connection).flatMap {
+            let withheld = try connection.withheldPrefixes().flatMap {
                 try Self.references(matching: pins, below: $0, connection)
             }
             return (served: try Self.references(matching: pins, below: "", connection), withheld: withheld)
@@ -73,18 +73,6 @@ final class PinResolver: Sendable {
             }
         }
         return pinned.values.sorted { $0.name.text < $1.name.text }
-    }
-
-    /// Returns the prefix of each owner that has withheld references.
-    private static func withheldPrefixes(_ connection: SQLiteConnection) throws -> [String] {
-        var prefixes: [String] = []
-        var start = WithheldName.prefix
-        while let name = try connection.firstReference(from: start).flatMap({ WithheldName($0.name) }) {
-            prefixes.append(WithheldName.prefix(of: name.owner))
-            // The character after the slash sorts behind all names of this owner.
-            start = "\(WithheldName.prefix)\(name.owner)0"
-        }
-        return prefixes
     }
 }
 

@@ -198,3 +198,17 @@ extension SQLiteConnection {
         return changedRows > 0
     }
 }
+
+extension SQLiteConnection {
+    /// Returns the prefix of each owner that has withheld references.
+    func withheldPrefixes() throws -> [String] {
+        var prefixes: [String] = []
+        var start = WithheldName.prefix
+        while let name = try firstReference(from: start).flatMap({ WithheldName($0.name) }) {
+            prefixes.append(WithheldName.prefix(of: name.owner))
+            // The character after the slash sorts behind all names of this owner.
+            start = "\(WithheldName.prefix)\(name.owner)0"
+        }
+        return prefixes
+    }
+}

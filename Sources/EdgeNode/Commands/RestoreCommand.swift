@@ -181,6 +181,8 @@ struct RestoreCommand: AsyncParsableCommand {
             }
             if installsIdentity {
                 let previous = try target.installIdentity(from: files)
+                // A directory without a key has only the backup's content.
+                if key == nil { try StoreOwnerRecord.reset(in: target.folder) }
                 notes.append(
                     "restored the node's identity" + (previous.map { "; the previous one is in \($0)" } ?? "")
                 )

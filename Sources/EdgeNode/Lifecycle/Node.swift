@@ -100,7 +100,7 @@ package final class Node: Sendable {
         let secrets = try NodeSecrets.read(for: configuration)
         let bandwidth = BandwidthLimiter(configuration.bandwidth.rates)
         // A token file can make the node a member in the next steps. The handover itself reports a disk that is not writable.
-        try? StoreHandover(configuration).recordOwner()
+        try? StoreHandover(configuration).recordKnownOwner()
         let kubernetes = KubernetesMembership(configuration, key: key, logger: output.logger("cluster"))
         await kubernetes?.prepare(after: joinFailure)
         let (cluster, trouble) = try await join(

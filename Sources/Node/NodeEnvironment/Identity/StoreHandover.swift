@@ -51,6 +51,11 @@ package struct StoreHandover: Sendable {
         }
     }
 
+    /// The same at a start, which changes no identity. Damaged files therefore leave the record for a later start.
+    package func recordKnownOwner() throws(CommandFailure) {
+        if owner != nil { try recordOwner() }
+    }
+
     /// Withholds the private content of the store's previous owner, and restores that of the present one. An interrupted
     /// call can be repeated. Call it before the store is used.
     package func perform(in store: ChunkStore, logger: Logger) async throws {

@@ -50,6 +50,13 @@ package struct StoreOwnerRecord: Codable, Equatable, Sendable {
         try record.save(in: folder)
     }
 
+    /// Makes the store belong to the identity under which it is used next.
+    package static func reset(in folder: DataDirectory) throws {
+        var record = StoreOwnerRecord(in: folder)
+        record.owner = nil
+        try record.save(in: folder)
+    }
+
     func save(in folder: DataDirectory) throws { try Self.file(in: folder).write(self) }
 
     private static func file(in folder: DataDirectory) -> MirroredFile<StoreOwnerRecord> {

@@ -41,14 +41,44 @@ package struct ContentRemoval: Sendable {
             try keepShared(of: repository, view)
             try weigh(view)
         }
+        try removeWithheld(subject, view)
         refusePinned(pins)
+    }
+
+    /// Adds the content from before a join. A single image cannot be told from the rest of its repository there.
+    private mutating func removeWithheld(_ subject: ContentTarget, _ view: StoreView) throws {
+        let starts: [String]
+        var others: SharedContent?
+        switch subject {
+        case .module(let path): starts = ["go/\(path.text)@"]
+        case .version(let module): starts = ["go/\(module.path.text)@\(module.version)."]
+        case .manifest: return
+        case .repository(let repository):
+            let kinds = [Repository.prefix, "oci-part/", "oci-referrers/", "oci-subject/"]
+            starts = kinds.map { "\($0)\(repository)@" } + ["\(Repository.prefix)\(repository):"]
+            others = try SharedContent(besides: repository, view)
+        }
+        let rows = try view.withheldPrefixes().flatMap { owner in
+            try starts.flatMap { try view.all(prefix: owner + $0) }
+        }
+        guard !rows.isEmpty else { return }
+        removal.names.formUnion(rows.map(\.name))
+        if report.removed.isEmpty { report.removed = [subject.text] }
+        for digest in Set(rows.map(\.digest)).subtracting(removal.blobs)
+        where try others?.owner(of: digest, besides: removal.names) == nil {
+            removal.blobs.insert(digest)
+            report.freedBytes += try view.size(of: digest) ?? 0
+        }
     }
 
     /// Records the matching pins. A single pinned name prevents the whole removal.
     private mutating func refusePinned(_ pins: [String]) {
+        let originals = removal.names.map {
+            (try? ReferenceName($0)).flatMap(WithheldName.init)?.original.text ?? $0
+        }
         for pin in pins {
             let pattern = TextPattern(pin)
-            let kept = removal.names.filter { pattern.matches($0) }.map { ContentTarget.text($0) }.sorted()
+            let kept = Set(originals).filter { pattern.matches($0) }.map { ContentTarget.text($0) }.sorted()
             if kept.isEmpty { continue }
             report.pins.append(pin)
             report.pinned += kept.filter { !report.pinned.contains($0) }

@@ -157,8 +157,9 @@ struct SharedContent {
     /// Returns other cached content that uses the blob, or nil if there is none. This includes a repository
     /// with a manifest that lists the blob, because it can serve the blob even if no client has pulled it
     /// there yet.
-    func owner(of digest: Digest) throws -> String? {
-        for name in try view.names(of: digest) where !name.hasPrefix("oci-") {
+    /// - Parameter removed: names that do not count.
+    func owner(of digest: Digest, besides removed: Set<String> = []) throws -> String? {
+        for name in try view.names(of: digest) where !name.hasPrefix("oci-") && !removed.contains(name) {
             guard let location = RepositoryKey(name), name.hasPrefix(Repository.prefix) else {
                 return ContentTarget.text(name)
             }
