@@ -1,6 +1,7 @@
 import GoModule
 import HTTPFront
 import NIOCore
+import Support
 
 /// Passes the requests of one connection of go to the node, and redirects those for public modules that the node fails to
 /// answer (Sources/Node/client-nodes.md).
@@ -13,6 +14,10 @@ struct ModuleRelay {
 
     /// A response is held back up to this size, because a redirect is impossible after its first byte.
     private static let heldBytes = 8 << 20
+    /// The limit for all connections together, because a client that does not read keeps its response in memory.
+    private static let budget = MemoryBudget(capacity: 32 << 20)
+    /// A response of this size needs no reservation, so that errors are still redirected when the budget is used up.
+    private static let unreservedBytes = 16 << 10
     private static let idleTimeout = Duration.seconds(120)
     private static let timeout = Duration.seconds(30)
     /// The silence after which the node is asked whether it still works.
@@ -103,13 +108,22 @@ struct ModuleRelay {
         guard let server, var response = first else { return .failed(nil) }
         isFound = response.status == 200
         var isStreaming = false
+        var reservations: [MemoryBudget.Reservation] = []
+        defer { withExtendedLifetime(reservations) {} }
         while !response.isComplete {
             guard waitForInput(from: server, settings), let bytes = try? server.receive(until: .now),
                 response.append(bytes)
             else { return isStreaming ? .sent(keepsAlive: false) : .failed(nil) }
-            guard isStreaming || response.unsent.count > Self.heldBytes else { continue }
+            if !isStreaming, response.unsent.count <= Self.unreservedBytes { continue }
+            if !isStreaming, response.unsent.count <= Self.heldBytes,
+                let reservation = Self.budget.reserveIfAvailable(Int64(bytes.count))
+            {
+                reservations.append(reservation)
+                continue
+            }
             isStreaming = true
             guard send(exchange(&response.unsent, with: [])) else { return .sent(keepsAlive: false) }
+            reservations = []
         }
         if response.isFailure, !isStreaming { return .failed(response) }
         return .sent(keepsAlive: send(response.unsent) && response.keepsAlive)
