@@ -42,6 +42,7 @@ package struct RefreshData: Sendable {
             "server-capabilities " + MirrorSettings.serverCapabilities.joined(separator: ","),
             "node-capabilities " + MirrorSettings.nodeCapabilities.joined(separator: ","),
         ]
+        if !metadata.privateModules.isEmpty { lines.append("go-private") }
         for pattern in metadata.privateModules where !pattern.hasPrefix("re:") {
             if pattern.utf8.allSatisfy({ (0x21...0x7e).contains($0) }) { lines.append("go \(pattern)") }
         }

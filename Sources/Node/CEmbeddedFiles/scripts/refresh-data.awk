@@ -44,6 +44,7 @@ $1 == "needed" || $1 == "offline" { keep(NF == 2 && isRegistry($2), 16) }
 $1 == "server-capabilities" && $2 ~ /^pull,resolve,push(,referrers)?$/ { keep(NF == 2, 1) }
 $1 == "node-capabilities" && $2 ~ /^pull,resolve(,referrers)?$/ { keep(NF == 2, 1) }
 $1 == "go" && isModulePattern($2) { keep(NF == 2, 256) }
+$1 == "go-private" { keep(NF == 1, 1) }
 $1 == "site-ca" || $1 == "registry-ca" { keep(NF == 2 && $2 ~ "^[A-Za-z0-9+/=]+$" && length($2) <= 76, 256) }
 END {
     if (!failure && !isComplete) failure = "no end line"

@@ -53,8 +53,10 @@ finish_refresh() {
     claimed=$claimed$(GONE=$gone awk -F / 'NF < 4 || $(NF - 2) != "certs.d" || !index(ENVIRON["GONE"], " " $(NF - 1) " ")' "$state/clients/$1")$nl
     finish "$1" prune
 }
+# private_module_lines DATA: prints nothing unless the site has private modules. A node of release 0.6.0 sends only patterns.
+private_module_lines() { printf '%s\n' "$1" | grep -e '^go ' -e '^go-private$'; }
 # with_go_patterns FILE_TEXT: prints go's environment file with the new patterns in place of the earlier ones,
-# and without public proxies if there are any patterns.
+# and without public proxies if the site has private modules.
 with_go_patterns() {
     printf '%s\n' "$1" | EARLIER=,$earlier_patterns,$patterns, PATTERNS=$patterns awk '
         /^GONOSUMDB=/ {
@@ -63,11 +65,11 @@ with_go_patterns() {
             for (i = 1; i <= count; i++) if (!index(ENVIRON["EARLIER"], "," own[i] ",")) list = list (list == "" ? "" : ",") own[i]
             $0 = "GONOSUMDB=" list
         }
-        { print }' | if [ "$patterns" ]; then without_public_proxies; else cat; fi
+        { print }' | if [ "$(private_module_lines "$data")" ]; then without_public_proxies; else cat; fi
 }
 # Updates the file for future users, and lists the current ones in $pending_go, below the patterns that their files may have.
 update_go() {
-    [ "$patterns" != "$(field go "$applied" | paste -s -d , -)" ] && uses_relay go || return 0
+    [ "$(private_module_lines "$data")" != "$(private_module_lines "$applied")" ] && uses_relay go || return 0
     store "$pending_go" "$earlier_patterns$nl$(go_users)" || refuse "cannot write $pending_go"
     put /etc/skel/.config/go/env "$(with_go_patterns "$(cat "$state/written/etc/skel/.config/go/env")")"
     finish go
