@@ -23,9 +23,12 @@ package struct ModuleFallback: Codable, Equatable, Sendable {
         self.userProxies = Dictionary(uniqueKeysWithValues: others)
     }
 
+    /// Returns a user's public proxy, or nil if that is the common one.
+    package func ownProxy(of user: UInt32) -> String? { userProxies["\(user)"] }
+
     /// Returns the URL at which a user gets the same file without the node, or nil if no public server may see the request.
     func location(of request: GoRequest, for user: UInt32?) -> String? {
-        guard let proxy = user.flatMap({ userProxies["\($0)"] }) ?? proxy else { return nil }
+        guard let proxy = user.flatMap(ownProxy) ?? proxy else { return nil }
         if let module = request.module, isPrivate(module, mayBeProbe: request.mayBeProbe) { return nil }
         if case .sumDB(let name, let query) = request {
             guard name == Self.publicDatabase else { return nil }

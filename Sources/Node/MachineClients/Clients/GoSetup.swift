@@ -62,6 +62,13 @@ struct GoSetup {
         guard machine.clients.contains(.go), !machine.facts.confidentialModules.isEmpty else { return nil }
         var unused = ClientPlan()
         let proxy = try? add(home: Machine.futureUsersHome, of: "", defaults: defaults, to: &unused)
+        // A user whose file cannot be read now keeps the proxy of the last run.
+        let earlier = try? JSONCoding.decode(
+            ProxySettings.self, from: machine.root.read(ProxySettings.path) ?? [])
+        var userProxies = userProxies
+        for account in machine.accounts where userProxies[account.user] == nil {
+            userProxies[account.user] = earlier?.go?.ownProxy(of: account.user)
+        }
         return ModuleFallback(
             privateModules: machine.facts.confidentialModules, proxy: proxy,
             userProxies: userProxies.compactMapValues(Self.publicProxy))

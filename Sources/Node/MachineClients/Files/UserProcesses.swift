@@ -12,7 +12,7 @@ final class UserProcesses: Sendable {
 
     /// The arguments of `UserJobCommand`, which the job's name follows.
     private static let command = ["clients", "user-job"]
-    private static let concurrency = 4
+    private static let concurrency = 16
     /// After this time, `run` starts no further user, so that the update of the system's files ends within its limit.
     private static let roundTime = Duration.seconds(90)
 
@@ -22,33 +22,35 @@ final class UserProcesses: Sendable {
 
     init(_ root: MachineRoot) { self.root = root }
 
-    /// Runs the jobs of several users at once, and those of one user in order.
+    /// Runs the jobs of several users at once, and those of one user in order. A worker ends after its first slow user,
+    /// so the timeouts of dead homes do not add up, and each such user costs the others only one worker.
     /// - Returns: the results, in the order of the jobs.
     func run<Job: UserJob>(_ jobs: [(account: Account, job: Job)]) -> [Result<Job.Reply, SettingsError>] {
         var seen: Set<Account> = []
         let queue = Monitor(jobs.map(\.account).filter { seen.insert($0).inserted }[...])
         let results = Monitor<[Int: Result<Job.Reply, SettingsError>]>([:])
         let deadline = ContinuousClock.now + Self.roundTime
+        let workerCount = max(1, min(Self.concurrency, seen.count))
+        let activeWorkers = Monitor(workerCount)
         @Sendable func work() {
+            defer { activeWorkers.update { $0 -= 1 } }
             while let account = queue.update({ $0.popFirst() }) {
-                for index in jobs.indices where jobs[index].account == account {
-                    let result =
-                        ContinuousClock.now < deadline
-                        ? run(jobs[index].job, as: account)
-                        : .failure(
-                            SettingsError(
-                                account.home, "was not reached in time, because other homes are slow"))
+                let start = ContinuousClock.now
+                for index in jobs.indices where jobs[index].account == account && .now < deadline {
+                    let result = run(jobs[index].job, as: account)
                     results.update { $0[index] = result }
                 }
+                if start.duration(to: .now) >= UserJobLimits.time { return }
             }
         }
-        for _ in 1..<max(1, min(Self.concurrency, seen.count)) {
-            (try? Thread(name: "users", work))?.detach()
+        for _ in 1..<workerCount {
+            do { try Thread(name: "users", work).detach() } catch { activeWorkers.update { $0 -= 1 } }
         }
         work()
-        return results.wait { found in
-            found.count == jobs.count ? .done(jobs.indices.compactMap { found[$0] }) : .until(nil)
-        }
+        activeWorkers.wait { $0 == 0 ? .done(()) : .until(nil) }
+        let found = results.update { $0 }
+        let reason = "was not reached in time, because other homes are slow"
+        return jobs.indices.map { found[$0] ?? .failure(SettingsError(jobs[$0].account.home, reason)) }
     }
 
     func run<Job: UserJob>(_ job: Job, as account: Account) -> Result<Job.Reply, SettingsError> {
