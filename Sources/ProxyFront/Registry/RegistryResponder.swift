@@ -323,8 +323,7 @@ public final class RegistryResponder: Responder {
                 return .now(self.withRegistryHeaders(refusal, namespace: asked.namespace))
             }
             return .later {
-                request.upload?.admit()
-                return self.withRegistryHeaders(await hosted.answer(admitted), namespace: asked.namespace)
+                self.withRegistryHeaders(await hosted.answer(admitted), namespace: asked.namespace)
             }
         }
     }

@@ -49,6 +49,8 @@ package final class PushEndpoint: Sendable {
         let name = admitted.repository.description
         do throws(RegistryError) {
             _ = try await pusher(admitted)
+            // Until here, a password for the upstream registry may be invented.
+            admitted.request.upload?.admit()
             switch admitted.asked.action {
             case .begin(let beginning): return try await begin(beginning, admitted)
             case .status(let id): return progress(try await upload(id, admitted), admitted, .noContent)
