@@ -6,15 +6,17 @@ import os
 import resource
 import socket
 import ssl
+import threading
 import time
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from itertools import cycle
 
 from access_routes import NODE_ROWS, image_rows, module_rows
-from harness import wait_until
+from harness import basic, wait_until
 from sites import SiteScenario
-from upstreams import Image
+from test_tunnel_fallback import NAME, Site
+from upstreams import Image, Registry
 
 RELAY = "/api/v1/fleet/relay"
 SELF = "/api/v1/sites/self"
@@ -38,10 +40,30 @@ def status(connection: socket.socket) -> int:
         return int(response.readline().split()[1])
 
 
+def send_until_blocked(unsent: dict[socket.socket, memoryview]) -> None:
+    for connection in unsent:
+        connection.setblocking(False)
+    last_progress = time.monotonic()
+    while unsent and time.monotonic() - last_progress < 0.5:
+        for connection, rest in list(unsent.items()):
+            try:
+                unsent[connection] = rest[connection.send(rest[: 16 << 10]) :]
+                last_progress = time.monotonic()
+            except ssl.SSLWantWriteError:
+                continue
+            except OSError:
+                unsent[connection] = rest[:0]
+            if not unsent[connection]:
+                del unsent[connection]
+
+
 class SenderScenario(SiteScenario):
+    def registries(self) -> str:
+        return ""
+
     def setUp(self) -> None:
         resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-        self.head_office('[access]\ntrusted_proxies = ["127.0.0.5/32"]\n[limits]\nheader_timeout = "2m"\n')
+        self.head_office('[access]\ntrusted_proxies = ["127.0.0.5/32"]\n[limits]\nheader_timeout = "2m"\n' + self.registries())
 
     def connect(self, source: str) -> socket.socket:
         plain = socket.create_connection(("127.0.0.1", self.hq.port), 120, (source, 0))
@@ -56,20 +78,7 @@ class SenderScenario(SiteScenario):
         """Sends each request on a connection of its own, as far as the node reads it."""
         unsent = {self.connect(source): memoryview(request) for request, source in zip(requests, cycle(sources), strict=False)}
         connections = list(unsent)
-        for connection in connections:
-            connection.setblocking(False)
-        last_progress = time.monotonic()
-        while unsent and time.monotonic() - last_progress < 0.5:
-            for connection, rest in list(unsent.items()):
-                try:
-                    unsent[connection] = rest[connection.send(rest[: 16 << 10]) :]
-                    last_progress = time.monotonic()
-                except ssl.SSLWantWriteError:
-                    continue
-                except OSError:
-                    unsent[connection] = rest[:0]
-                if not unsent[connection]:
-                    del unsent[connection]
+        send_until_blocked(unsent)
         yield connections
         for connection in connections:
             connection.close()
@@ -150,3 +159,46 @@ class Shares(SenderScenario):
             client.connect()
             client.sock.sendall(head("POST", RELAY, MEGABYTE, "Expect: 100-continue\r\n"))
             self.assertIn(status(client.sock), (401, 403))
+
+
+class PushThrough(SenderScenario):
+    LOGIN = basic("robot", "secret")
+
+    def registries(self) -> str:
+        self.registry = self.serve(Registry([self.LOGIN]))
+        return str(self.registry.table("far.test", 'push = ["token:ci"]'))
+
+    def test_a_password_lifts_the_budget_only_once_the_registry_has_confirmed_it(self) -> None:
+        may_answer = threading.Event()
+        self.addCleanup(may_answer.set)
+        self.registry.hook = lambda _: may_answer.wait() and None
+        request = unfinished("PUT", "/v2/far.test/app/manifests/1", MEGABYTE, f"Authorization: {basic('nobody', 'invented')}\r\n")
+        before = self.hq.peak_memory
+        with self.holding([request] * 200, ["127.0.0.9"]):
+            wait_until(lambda: self.registry.requests, "the node asks the registry")
+            self.assertLess(self.hq.peak_memory - before, 60)
+        may_answer.set()
+        location = self.expect(self.hq.ask("POST", "/v2/far.test/app/blobs/uploads/", self.LOGIN), 202).headers["Location"]
+        self.expect(self.hq.ask("PATCH", location, self.LOGIN, os.urandom(10 * MEGABYTE)), 202)
+
+
+class Tunnels(Site):
+    def test_uploads_for_a_silent_registry_are_not_buffered(self) -> None:
+        """`test_tunnel_fallback.py` pushes a layer that exceeds the limit for unknown senders."""
+        docker = self.open_shop()
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0), backlog=256))
+        self.proxy.destination = silent.getsockname()
+        self.proxy.targets.clear()
+        request = memoryview(unfinished("PUT", "/v2/pos/manifests/1", MEGABYTE).replace(b"localhost", NAME.encode()))
+        before = self.shop.peak_memory
+        unsent = {}
+        for _ in range(200):
+            client = http.client.HTTPSConnection("127.0.0.1", self.shop.port, timeout=120, context=docker.context)
+            self.addCleanup(client.close)
+            client.set_tunnel(NAME, 443)
+            client.connect()
+            client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 32 << 10)
+            unsent[client.sock] = request
+        send_until_blocked(unsent)
+        wait_until(lambda: self.proxy.targets, "the node connects to the registry")
+        self.assertLess(self.shop.peak_memory - before, 80)

@@ -18,13 +18,13 @@ extension HTTPConnection {
         regulateReading()
     }
 
-    func admit(_ admitted: RequestUpload) {
+    func admit(_ admitted: RequestUpload, buffer: RequestUpload.Buffer) {
         guard case .answering(let exchange, _) = state, exchange.request.upload === admitted,
             upload?.failure == nil, !reader.isAdmitted
         else { return }
-        reader.admit()
+        reader.admit(buffer: buffer)
         deadlines.disarm()
-        client.readPieces(of: ReadSize.upload)
+        if buffer == .large { client.readPieces(of: ReadSize.upload) }
         deliverUpload()
         regulateReading()
     }

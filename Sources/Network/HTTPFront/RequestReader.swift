@@ -34,7 +34,7 @@ package struct RequestReader {
     /// The bytes of unanswered requests that a connection may hold without a claim on the `InputBudget`. Beyond them,
     /// reading stops and TCP applies backpressure. The largest report of a site fits.
     package static let allowance = 12 << 10
-    /// The bytes that are buffered for an admitted upload. Each part costs two thread switches.
+    /// The bytes that are buffered for an upload with a large buffer. Each part costs two thread switches.
     package static let uploaded = 512 << 10
     /// With reading stopped, the buffer can exceed this size only at the end of input, when the channel
     /// drains the socket. Such a client is disconnected.
@@ -55,6 +55,7 @@ package struct RequestReader {
     var claimed = 0
     /// Whether the responder has admitted the sender of the current upload.
     private(set) var isAdmitted = false
+    private var uploadBuffer = RequestUpload.Buffer.large
     /// Whether the client has closed its side.
     var hasEnded = false
 
@@ -223,8 +224,9 @@ package struct RequestReader {
     }
 
     /// Exempts the current upload from the budget.
-    mutating func admit() {
+    mutating func admit(buffer: RequestUpload.Buffer) {
         isAdmitted = true
+        uploadBuffer = buffer
         taken = (0, 0)
     }
 
@@ -247,7 +249,8 @@ package struct RequestReader {
     package mutating func regulate() -> Bool {
         // Free the buffer so that an idle connection uses no memory for requests.
         if isDry { inbound = ByteBuffer() }
-        let isFull = isAdmitted ? inbound.readableBytes >= Self.uploaded : excess >= 0
+        let readAhead = uploadBuffer == .large ? Self.uploaded : Self.allowance
+        let isFull = isAdmitted ? inbound.readableBytes >= readAhead : excess >= 0
         let before = intake
         switch before {
         case .open:

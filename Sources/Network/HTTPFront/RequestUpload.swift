@@ -9,6 +9,14 @@ import NIOCore
 /// Read it to the end before responding. Otherwise the connection closes after the response, unless the rest
 /// of the body has already arrived.
 public final class RequestUpload: Sendable {
+    /// How much of an admitted body the connection reads ahead.
+    public enum Buffer: Sendable {
+        /// Half a megabyte, which takes the least CPU time.
+        case large
+        /// No more than any connection may hold, so that the connection limits bound the memory of such uploads.
+        case small
+    }
+
     /// In bytes.
     package static let unadmittedLimit = 2 << 20
 
@@ -19,10 +27,10 @@ public final class RequestUpload: Sendable {
         (self.connection, self.eventLoop) = (NIOLoopBound(connection, eventLoop: eventLoop), eventLoop)
     }
 
-    /// Lifts the limits for unknown senders. Call it only when the headers have shown that the sender may make this
-    /// upload.
-    public func admit() {
-        eventLoop.execute { [connection] in connection.value.admit(self) }
+    /// Lifts the limits for unknown senders. With a large buffer, call it only when the headers have shown that the
+    /// sender may make this upload.
+    public func admit(buffer: Buffer = .large) {
+        eventLoop.execute { [connection] in connection.value.admit(self, buffer: buffer) }
     }
 
     /// Returns the next bytes, or nil at the end. Calls must not overlap.
@@ -44,7 +52,7 @@ protocol UploadSource: AnyObject {
     /// connection's event loop.
     func handOn(to reader: @escaping UploadState.Reader)
     /// Lifts the limits for unknown senders if `upload` is still arriving. Call it only on the connection's event loop.
-    func admit(_ upload: RequestUpload)
+    func admit(_ upload: RequestUpload, buffer: RequestUpload.Buffer)
 }
 
 /// The reason why a streamed request body is incomplete.

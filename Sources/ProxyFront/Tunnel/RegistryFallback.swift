@@ -71,7 +71,11 @@ package struct RegistryFallback: Sendable {
             // The name may have another address by the time of the connection.
             forwarded.needsPublicAddress = mayBeFirewalled && !needsLogin
             if let upload = request.upload {
-                upload.admit()
+                // Only the registry knows whether the caller may push, and it may be slow to say so.
+                switch callers {
+                case .localDocker: upload.admit()
+                case .network: upload.admit(buffer: .small)
+                }
                 let length = request.headers["Content-Length"].flatMap { Int64($0) }
                 forwarded.body = (UpstreamRequestBody(bodyStart) { try await upload.next() }, length)
             }
