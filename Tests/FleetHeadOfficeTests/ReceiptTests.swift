@@ -439,8 +439,8 @@ struct RefusedNodesTests {
         usual.record(early, credential: "c", from: "a", now: 1)
         list.record(early, credential: "c", from: "a", now: 1)
         list.record(try report("not-enrolled", address: nil), credential: "c", from: "a", now: 1)
-        #expect(list.status(hiding: KnownSites { _ in false }, now: 1).map(\.awaited) == [true, false])
-        #expect(usual.status(hiding: KnownSites { _ in false }, now: 1).map(\.awaited) == [false])
+        #expect(list.status(hiding: KnownSites { _ in false }, now: 1).shown.map(\.awaited) == [true, false])
+        #expect(usual.status(hiding: KnownSites { _ in false }, now: 1).shown.map(\.awaited) == [false])
         #expect(usual.secondsLeft(interval: .seconds(30), now: 0) == nil)
         #expect([0, 123_000].map { list.secondsLeft(interval: .seconds(30), now: $0) } == [123, nil])
         var restarted = RefusedNodes(list.saved, now: day)
@@ -448,7 +448,9 @@ struct RefusedNodesTests {
             restarted.record(signed, credential: "c", from: "a", now: day)
         }
         #expect(
-            restarted.status(hiding: KnownSites { _ in false }, now: day).map(\.awaited) == [true, false])
+            restarted.status(hiding: KnownSites { _ in false }, now: day).shown.map(\.awaited) == [
+                true, false,
+            ])
     }
 
     @Test func anAwaitedNodeStaysListedWhileItIsSilent() throws {
@@ -461,9 +463,10 @@ struct RefusedNodesTests {
         var restarted = RefusedNodes(saved, now: day)
         restarted.prune(now: 2 * day) { _ in false }
         #expect(
-            list.status(hiding: KnownSites { _ in false }, now: day).map { "\($0.name) \($0.awaited)" } == [
-                "shop true"
-            ])
+            list.status(hiding: KnownSites { _ in false }, now: day).shown.map { "\($0.name) \($0.awaited)" }
+                == [
+                    "shop true"
+                ])
         #expect(
             restarted.status(hiding: KnownSites { _ in false }, now: day)
                 == list.status(hiding: KnownSites { _ in false }, now: day))
@@ -490,8 +493,9 @@ struct RefusedNodesTests {
         list = RefusedNodes(list.saved, now: 1)
         for signed in [shop, try report("next")] { list.record(signed, credential: "c", from: "b", now: 1) }
         #expect(
-            list.status(hiding: KnownSites { _ in false }, now: 1).map { "\($0.name) \($0.awaited)" } == [
-                "next false"
-            ])
+            list.status(hiding: KnownSites { _ in false }, now: 1).shown.map { "\($0.name) \($0.awaited)" }
+                == [
+                    "next false"
+                ])
     }
 }

@@ -263,6 +263,34 @@ class Receipts(RestoreScenario):
 
         self.check_adoption(join, lambda node: node.stop())
 
+    def test_a_further_node_of_a_known_site_is_awaited_without_being_named(self):
+        hq = self.head_office()
+        first = self.enrolled_shop("oslo")
+        self.release(hq, 1)
+        self.back_up()
+        late = self.join(first.token, "oslo-2")
+        wait_until(lambda: len(site_of(hq, "oslo")["nodes"]) == 2, "the second node reports")
+        for node in first, late:
+            self.change_receipt(node, None)
+
+        self.lose_and_restore()
+        for node in first, late:
+            node.start()
+        wait_until(lambda: "1 node claiming a known site" in hq.command("alarms").stdout, "the alarm", 60)
+        self.shows(hq, "rollouts wait for them: 1 node claiming a known site")
+        self.shows(late, "refuses this node's reports")
+        wait_until(lambda: "restore_seconds_left" not in fleet(hq), "the sites have had the time to report", 60)
+        self.assertEqual(self.wait("1s"), 1)
+        self.assertIn("unverified node", str(site_of(hq, "oslo")["rollouts"]["till"]))
+        text = hq.command("fleet").stdout
+        self.assertIn("1 refused node claiming a known site", text)
+        for hidden in "oslo-2", key_of(late), "adopt":
+            self.assertNotIn(hidden, text + json.dumps(fleet(hq)))
+
+        self.site("adopt", "oslo", "--node", key_of(late))
+        self.assertEqual(self.wait("60s"), 0)
+        self.assertNotIn("hidden_awaited", fleet(hq))
+
     def check_adoption(self, join, stop):
         hq = self.head_office()
         self.enrolled_shop("oslo")

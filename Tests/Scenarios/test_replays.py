@@ -77,9 +77,14 @@ class Claims(RestoreScenario):
         self.head_office()
         self.enrolled_shop("oslo")
         self.assert_not_listed(SimulatedSite("oslo"), INVENTED)
+        self.assertNotIn("hidden_awaited", fleet(self.hq))
         self.back_up()
         self.lose_and_restore()
         self.assert_not_listed(SimulatedSite("oslo", address="10.0.0.9"), INVENTED)
+        self.assertEqual(fleet(self.hq)["hidden_awaited"], 1)
+        self.hq.command("fleet", "forget", "*")
+        self.assertNotIn("hidden_awaited", fleet(self.hq))
+        self.assertEqual(len(site_of(self.hq, "oslo")["nodes"]), 1)
 
     def test_a_candidate_is_not_listed_under_a_site_that_is_configured_by_hand(self) -> None:
         self.head_office()

@@ -1682,6 +1682,7 @@ components:
           type: array
           items: {$ref: "#/components/schemas/UnknownNode"}
           description: Up to 1,024 nodes whose site login the site list does not know. Absent if there are none.
+        hidden_awaited: {type: integer, description: "The number of awaited nodes that `refused` leaves out because they claim a known site. Absent if there are none."}
         restore_seconds_left: {type: integer, description: "After a restore: how long running sites may still need to report. Until then, no rollout counts as complete."}
         recovery:
           type: object

@@ -36,7 +36,9 @@ struct FleetCommand: AsyncParsableCommand {
             let none =
                 "no site has reported; sites report to their parent, and to members with the cluster role rollout"
             var sites: [String] { fleet.sites.isEmpty ? [none] : FleetText.sites(fleet) }
-            let others = FleetText.candidates(fleet.candidates ?? []) + FleetText.refused(fleet.refused ?? [])
+            let others =
+                FleetText.candidates(fleet.candidates ?? []) + FleetText.refused(fleet.refused ?? [])
+                + FleetText.hiddenAwaited(fleet.hiddenAwaited)
             try options.show(fleet, lines: sites + others + FleetText.recovery(fleet.recovery))
         }
     }

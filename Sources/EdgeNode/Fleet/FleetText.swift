@@ -48,6 +48,18 @@ enum FleetText {
             ]
     }
 
+    static func hiddenAwaited(_ count: Int?) -> [String] {
+        guard let count else { return [] }
+        return [
+            "",
+            "Rollouts wait for \(pluralize(count, "refused node")) claiming a known site. "
+                + "Anyone can make that claim, so no name or key is shown.",
+            "If edgenode status on a machine of yours says that it is refused, run sudo edgenode key there, "
+                + "and admit that key (docs/reference/recovery.md#awaited-nodes).",
+            "If none is yours, dismiss all refused nodes: sudo edgenode fleet forget '*'",
+        ]
+    }
+
     static func recovery(_ recovery: FleetStatus.Recovery?) -> [String] {
         guard let recovery else { return [] }
         var lines: [String] = []

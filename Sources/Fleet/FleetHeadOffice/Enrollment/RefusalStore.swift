@@ -94,12 +94,15 @@ final class RefusalStore: Sendable {
     func noteReturn(of names: [String]) { alarms.update { $0.returned += names } }
 
     /// A node keeps only its last alarms, so the nodes of one minute share one.
-    func raiseAlarms(about listed: [FleetStatus.RefusedNode]) {
+    func raiseAlarms(about listing: RefusedNodes.Listing) {
         let (list, now) = (nodes.value, Self.now)
         // A node with a receipt returns within moments of its first report.
-        let refused = listed.filter {
-            $0.awaited && now - (list.entries[$0.key]?.first ?? now) >= 3000
+        func isNew(_ node: FleetStatus.RefusedNode) -> Bool {
+            now - (list.entries[node.key]?.first ?? now) < 3000
         }
+        var refused = listing
+        refused.shown.removeAll(where: isNew)
+        refused.hidden.removeAll(where: isNew)
         let due: [Problem] = alarms.update { alarms in
             var due: [Problem] = []
             if now >= alarms.next, !alarms.returned.isEmpty {
@@ -117,8 +120,11 @@ final class RefusalStore: Sendable {
         for alarm in due { logger.problems.record(alarm) }
     }
 
-    static func problem(with refused: [FleetStatus.RefusedNode]) -> Problem? {
-        let names = refused.filter(\.awaited).map { "\($0.name) of \($0.site)" }
+    static func problem(with refused: RefusedNodes.Listing) -> Problem? {
+        var names = refused.shown.filter(\.awaited).map { "\($0.name) of \($0.site)" }
+        if !refused.hidden.isEmpty {
+            names.insert("\(pluralize(refused.hidden.count, "node")) claiming a known site", at: 0)
+        }
         guard !names.isEmpty else { return nil }
         return Problem(.nodesRefusedAfterRestore, ["nodes": names.abbreviatedList(limit: 10)])
     }

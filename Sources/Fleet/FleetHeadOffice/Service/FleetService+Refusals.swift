@@ -6,9 +6,10 @@ import Support
 extension FleetService {
     private var refusals: RefusalStore { office.value.inventory.refusals }
 
-    var refusedNodes: [FleetStatus.RefusedNode] {
+    var refusedNodes: RefusedNodes.Listing {
         let nodes = office.value.inventory.read(refusals.current)
-        return nodes.entries.isEmpty ? [] : nodes.status(hiding: knownSites, now: RefusalStore.now)
+        guard !nodes.entries.isEmpty else { return RefusedNodes.Listing() }
+        return nodes.status(hiding: knownSites, now: RefusalStore.now)
     }
 
     /// How long running sites may still need to reach this node after a restore.

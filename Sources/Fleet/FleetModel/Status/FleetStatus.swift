@@ -120,6 +120,8 @@ package struct FleetStatus: Codable, Sendable, Equatable {
     package var candidates: [Candidate]?
     /// Nil if there are none.
     package var refused: [RefusedNode]?
+    /// The number of awaited nodes that `refused` leaves out because they claim a known site. Nil if there are none.
+    package var hiddenAwaited: Int?
     /// After a restore: how long running sites may still need to report. Until then, no rollout counts as complete.
     package var restoreSecondsLeft: Int?
     /// Nil in normal operation.

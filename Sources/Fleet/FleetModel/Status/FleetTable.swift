@@ -143,14 +143,13 @@ package struct FleetTable: Sendable {
 
     package func status(
         of rollouts: [Rollout], expecting members: [Member], inventory: SiteDirectory = SiteDirectory(),
-        refused: [FleetStatus.RefusedNode] = [], own: OwnClientNodes? = nil, now: Int64
+        refused: RefusedNodes.Listing = RefusedNodes.Listing(), own: OwnClientNodes? = nil, now: Int64
     ) -> FleetStatus {
         let rollouts = rollouts.filter { !$0.removed }.sorted { $0.name < $1.name }
         let sites = sites(expecting: members, inventory: inventory, own: own, now: now)
         var status = FleetStatus()
         status.sites = sites.keys.sorted().compactMap { sites[$0]?.status(of: rollouts) }
-        status.refused = refused.isEmpty ? nil : refused
-        status.addAwaited(refused, to: rollouts)
+        status.add(refused, to: rollouts)
         status.rollouts = rollouts.map { rollout in
             let all = status.sites.compactMap { $0.rollouts[rollout.name] }
             var summary = FleetStatus.Summary(

@@ -44,6 +44,16 @@ package struct RefusedNodes: Sendable {
         package var key: String { "\(signed.node)" }
     }
 
+    /// The nodes as operators get to know them.
+    package struct Listing: Sendable, Equatable {
+        package var shown: [FleetStatus.RefusedNode] = []
+        /// The awaited nodes that claim a known site. Only their number may be shown, because an operator would adopt
+        /// a stranger's key.
+        package var hidden: [FleetStatus.RefusedNode] = []
+
+        package init() {}
+    }
+
     package static let limit = 1024
     package static let limitPerAddress = 16
     private static let hour: Int64 = 3_600_000
@@ -159,14 +169,23 @@ package struct RefusedNodes: Sendable {
         return keys.count
     }
 
-    /// Leaves out the nodes that claim a known site. An operator can still adopt them by their keys.
-    package func status(hiding known: KnownSites, now: Int64) -> [FleetStatus.RefusedNode] {
-        entries.filter { !known.isClaimed(by: $1.signed.report) }.map { key, entry in
+    /// An operator can also adopt a node that is not shown, by the key on its machine.
+    package func status(hiding known: KnownSites, now: Int64) -> Listing {
+        var listing = Listing()
+        for (key, entry) in entries {
             let report = entry.signed.report
-            return FleetStatus.RefusedNode(
+            let node = FleetStatus.RefusedNode(
                 site: report.site.name, name: report.name, key: key,
                 labels: report.site.labels.filter(SiteIdentity.isLabel), address: entry.source,
                 lastSeenSeconds: Int(max(0, now - entry.last) / 1000), awaited: saved.awaited.contains(key))
-        }.sorted { ($0.site, $0.key) < ($1.site, $1.key) }
+            if !known.isClaimed(by: report) {
+                listing.shown.append(node)
+            } else if node.awaited {
+                listing.hidden.append(node)
+            }
+        }
+        listing.shown.sort { ($0.site, $0.key) < ($1.site, $1.key) }
+        listing.hidden.sort { $0.key < $1.key }
+        return listing
     }
 }
