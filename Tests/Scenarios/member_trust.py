@@ -3,7 +3,12 @@
 import json
 from functools import partial
 
-from client_nodes import accept_legacy_clients, enrollment, member_in_use
+from client_nodes import (
+    accept_legacy_clients,
+    data_directory,
+    enrollment,
+    member_in_use,
+)
 from client_protocol import SELF, SimulatedTill, Token, unbase64url
 from cluster import wait_for_states
 from harness import PROGRAM, Node, wait_until
@@ -76,7 +81,7 @@ class TrustScenario(AuthorityScenario):
         return node
 
     def invited(self, inviter: Node, name: str, *options: str, program: str = PROGRAM) -> Node:
-        """Starts a further member, and waits until the two see each other."""
+        """Starts a further member, and waits until the two see each other and the inviter has saved that."""
         node = self.member(name, self.table)
         del node.ask
         node.program, node.join_token = program, inviter.command("cluster", "invite", *options).stdout.strip()
@@ -84,6 +89,8 @@ class TrustScenario(AuthorityScenario):
         node.start()
         wait_for_states(inviter, **{name: "alive"})
         wait_for_states(node, **{inviter.name: "alive"})
+        key, state = raw_key(node), data_directory(inviter) / "cluster/state"
+        wait_until(lambda: state.exists() and key in state.read_bytes(), f"{inviter.name} has saved {name}")
         return node
 
     def backdated(self, join_token: str, days: int) -> Node:

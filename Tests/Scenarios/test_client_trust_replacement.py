@@ -100,7 +100,7 @@ class Site(TrustScenario):
         till, first = self.till(token), self.admitted(token, one, "first")
         till.stop()
 
-        two = self.replacement(one, "shop-2")
+        two = self.replacement(one, "shop-1")
         till.start()
         self.assert_pulls(till, two)
         second = self.admitted(token, two, "second")
@@ -110,7 +110,13 @@ class Site(TrustScenario):
         self.wait_for_status(second, three, 410)
         self.expect(first.refresh(three), 200)
         self.assert_pulls(till, three)
-        self.admitted(token, three, "third")
+        third = self.admitted(token, three, "third")
+
+        # A theft may be noticed after the replacement. Two of the former nodes had the same name.
+        self.fails(self.hq, "use the key of the stolen one", "site", "remove", "shop", "--node", "shop-1", "--stolen")
+        self.site("remove", "shop", "--node", key_of(one), "--stolen")
+        self.wait_for_status(first, three, 410)
+        self.expect(third.refresh(three), 200)
 
     def test_only_a_theft_ends_the_logins_of_a_removed_node(self) -> None:
         one, token = self.shop()

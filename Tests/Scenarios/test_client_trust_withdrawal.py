@@ -34,7 +34,7 @@ class Withdrawal(TrustScenario):
         # The machines that it has admitted stay, but its tokens admit no further ones.
         self.assertEqual(enrollment(till)["signedLogin"], login)
         self.expect(other.refresh(one), 200)
-        self.expect(other.join(Token(token), one), 403)
+        wait_until(lambda: other.join(Token(token), one).status == 403, "the token is refused")
 
         one.command("cluster", "trust", "n2")
         wait_until(lambda: other.trusts(two), "the member answers again")
@@ -59,6 +59,20 @@ class Withdrawal(TrustScenario):
         self.expect(other.refresh(two), 200)
         restart(till)
         self.assert_refuses(till, "not trusted in its zone")
+
+    def test_revoking_the_member_does_not_restore_its_tokens(self) -> None:
+        one = self.founder()
+        two = self.invited(one, "n2")
+        token = self.client_token(two, one)
+        till = self.admitted(token, one)
+        one.command("cluster", "trust", "--withdraw", "n2")
+        wait_until(lambda: till.refresh(one) and till.profile["roster"]["withdrawals"], "the trust is withdrawn")
+        two.stop()
+        one.command("cluster", "revoke", "n2")
+        wait_until(lambda: till.refresh(one) and "revocations" in till.profile["roster"], "the member is revoked")
+        restart(one)
+        self.wait_for_status(till, one, 200)
+        self.expect(till.join(Token(token), one), 403)
 
     def test_a_member_that_was_invited_without_the_trust_is_not_offered(self) -> None:
         one = self.founder()
