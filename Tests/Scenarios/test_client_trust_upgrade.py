@@ -181,6 +181,22 @@ class MixedCluster(MixedScenario):
         self.check_securing(tills, *tokens, ["cluster", "secure-clients"], old)
         self.assertIn("later release", self.failed_join(self.client_token(old), 64, V060))
 
+    def test_a_login_outlasts_its_signer_at_a_member_that_is_upgraded_later(self) -> None:
+        old = self.founder(program=V060)
+        new = self.invited(old, "n2", program=V060)
+        self.members = [old, new]
+        restart(new)
+        token = self.token_with_both_addresses(old)
+        old.stop()
+        till = self.till(token)
+        self.assertTrue(has_changed_over(till))
+        old.start()
+        new.stop()
+        old.command("cluster", "revoke", "n2")
+        self.assert_pulls(till, old)
+        restart(old)
+        self.assert_pulls(till, old)
+
 
 @needs_v060
 class MixedSite(MixedScenario):
