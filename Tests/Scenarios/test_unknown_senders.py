@@ -67,6 +67,7 @@ class SenderScenario(SiteScenario):
 
     def connect(self, source: str) -> socket.socket:
         plain = socket.create_connection(("127.0.0.1", self.hq.port), 120, (source, 0))
+        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # Keeps the bytes that the node does not read out of the kernel's memory.
         plain.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 32 << 10)
         connection = CONTEXT.wrap_socket(plain)
