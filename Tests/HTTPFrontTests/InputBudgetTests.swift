@@ -50,6 +50,19 @@ struct InputBudgetTests {
         #expect(budget.isWanted(own) && !budget.isWanted(other))
     }
 
+    @Test func holdsBackAClaimedUploadThatItsResponderIsSlowToRead() throws {
+        var limits = RequestParser.Limits()
+        limits.isUpload = { _, _ in true }
+        var reader = RequestReader(limits: limits)
+        _ = reader.append(ByteBuffer(string: "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 2000000\r\n\r\n"))
+        _ = try reader.next()
+        reader.claimed = reader.largestRest
+        _ = reader.append(ByteBuffer(repeating: 0, count: RequestReader.uploaded))
+        _ = reader.regulate()
+        let mayRead = reader.mayRead()
+        #expect(!mayRead)
+    }
+
     private static let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 60000\r\n\r\n"
 
     private struct Accepting: Responder {

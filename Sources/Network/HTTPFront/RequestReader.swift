@@ -249,8 +249,8 @@ package struct RequestReader {
     package mutating func regulate() -> Bool {
         // Free the buffer so that an idle connection uses no memory for requests.
         if isDry { inbound = ByteBuffer() }
-        let readAhead = uploadBuffer == .large ? Self.uploaded : Self.allowance
-        let isFull = isAdmitted ? inbound.readableBytes >= readAhead : excess >= 0
+        let readAhead = isAdmitted && uploadBuffer == .small ? Self.allowance : Self.uploaded
+        let isFull = inbound.readableBytes >= readAhead || excess >= 0
         let before = intake
         switch before {
         case .open:
