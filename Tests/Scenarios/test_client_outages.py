@@ -164,6 +164,23 @@ class Outages(ShopScenario):
         self.assertEqual([path for _, path, _ in self.internet.requests if not path.startswith("/example.com/")], [])
 
 
+@needs_root
+@needs_tools("systemd-root/.stamp", "go/1.27.3")
+class LaterPatterns(ShopScenario):
+    def test_a_pattern_that_gonosumdb_does_not_get_removes_the_public_proxy(self):
+        self.open_shop("go")
+        self.configure_till(self.first)
+        settings = "go env GOPROXY; sed -n 's/^GOPROXY=//p' /etc/skel/.config/go/env"
+        self.assertEqual(self.till.run(settings).split(), ["https://localhost:4898|https://proxy.golang.org,direct"] * 2)
+        self.first.stop()
+        rule = '[[access.rule]]\ncontent = "*"\nwho = "network:192.168.1.0/24"\ngrant = "private"\n'
+        self.first.configure(self.first.text + rule + '[go]\nprivate = ["re:code[.]test/.*", "git*.corp.example", "*.corp"]\n')
+        self.first.start()
+        self.assertIn("\ngo *.corp\n", self.till.run("curl -fsS https://localhost:4898/client-config/refresh"))
+        self.assertEqual(self.refresh(), "ok")
+        self.assertEqual(self.till.run(settings + "; go env GONOSUMDB").split(), ["https://localhost:4898|direct"] * 2)
+
+
 class RefreshData(TunnelScenario):
     def test_it_names_the_registries_of_rollouts(self):
         self.open_shop()

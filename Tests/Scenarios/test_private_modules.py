@@ -6,11 +6,13 @@ other hosts through a company's HTTP proxy, which stands in for them.
 
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
 import tempfile
 import time
+from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
@@ -100,6 +102,7 @@ class Fallback(MachineScenario):
         proxy = subprocess.Popen(words, env={"LISTEN_FDS": "2"}, stdin=mirror.fileno(), stdout=docker.fileno(), stderr=subprocess.DEVNULL)
         self.addCleanup(proxy.wait)
         self.addCleanup(proxy.kill)
+        self.proxy_status = Path(f"/proc/{proxy.pid}/status")
 
     def go(self, *words: str) -> subprocess.CompletedProcess[str]:
         folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
@@ -184,6 +187,27 @@ class Fallback(MachineScenario):
         self.assertEqual([self.download(OPEN), self.download(SECRET)], [True, False])
         self.assertEqual(self.internet.asked(PUBLIC), [f"http://{PUBLIC}/example.com/!open/@v/v1.0.0.zip"])
 
+    def test_unread_responses_share_a_limited_memory(self) -> None:
+        self.configure()
+        self.use_stand_in_as_node()
+        path, body = "/example.com/large/@v/v1.0.0.zip", os.urandom(8_000_000)
+        self.office.files[path] = body
+        self.office.hook = lambda request: (503, {}, b"unreachable") if request.path.endswith("/list") else None
+
+        def peak_mebibytes() -> int:
+            return int(re.findall(r"VmHWM:\s+(\d+)", self.proxy_status.read_text())[0]) >> 10
+
+        self.assertEqual(self.ask("example.com/a/@v/list")[0], 302)
+        before, responses = peak_mebibytes(), []
+        for _ in range(32):
+            connection = HTTPConnection("127.0.0.1", 4898, timeout=120)
+            self.addCleanup(connection.close)
+            connection.request("GET", path)
+            responses.append(connection.getresponse())
+        self.assertLess(peak_mebibytes() - before, 128)
+        self.assertEqual(self.ask("example.com/a/@v/list")[0], 302)
+        self.assertEqual([response.read() == body for response in responses], [True] * 32)
+
     def test_a_cached_module_needs_no_link_for_its_parent_paths(self) -> None:
         self.configure()
         self.use_stand_in_as_node()
@@ -227,6 +251,57 @@ class Fallback(MachineScenario):
         self.assertEqual(self.ask("corp.example/a/@v/list"), (404, None))
         self.assertEqual([self.ask("a.test/@latest", user)[1] for user in USERS], [f"https://{host}/a.test/@latest" for host in (PUBLIC, OTHER_PUBLIC)])
         self.assertEqual(self.ask("sumdb/sum.golang.org/latest"), (302, "https://sum.golang.org/latest"))
+
+
+@needs_root
+class Updates(MachineScenario):
+    def configure(self, *patterns: str) -> None:
+        self.edge = self.node()
+        self.edge.environment["EDGENODE_NODE_LISTEN"] = "127.0.0.1:4890"
+        data_directory(self.edge).mkdir(parents=True, mode=0o700)
+        self.set_patterns(*patterns)
+        self.create_machine()
+        self.edge.command("clients", "configure", "--root", self.root)
+
+    def set_patterns(self, *patterns: str) -> None:
+        self.edge.configure(f'[go]\nupstreams = "off"\nprivate = {json.dumps(patterns)}\n')
+
+    def user_proxies(self) -> object:
+        return json.loads((self.root / "etc/edgenode/proxy/settings.json").read_text())["go"]["userProxies"]
+
+    def test_a_first_pattern_that_gonosumdb_does_not_get_removes_the_public_proxy(self) -> None:
+        isolate(self)
+        self.configure()
+        self.edge.start()
+        facts = data_directory(self.edge) / "setup.json"
+        for patterns in ["re:code[.]test/.*"], [], ["git*.corp.example"], [], ["*.corp"]:
+            self.set_patterns(*patterns)
+            self.edge.command("reload")
+            wait_until(lambda wanted=patterns: facts.exists() and json.loads(facts.read_text()).get("other_private_modules", []) == wanted, "the node writes the patterns")
+            self.clients("update")
+            self.assertEqual(self.settings(), {"GOPROXY": f"{MIRROR},direct" if patterns else f"{MIRROR}|http://{PUBLIC},direct"})
+
+    def test_a_user_whose_file_cannot_be_read_keeps_the_earlier_proxy(self) -> None:
+        self.configure("corp.example")
+        os.truncate(self.settings_file("ann"), 1 << 20)
+        self.clients("update")
+        self.assertEqual(self.user_proxies(), {"0": f"http://{PUBLIC}", "1500": f"http://{OTHER_PUBLIC}"})
+
+    def test_dead_homes_cost_one_timeout_and_fifteen_stop_no_other_user(self) -> None:
+        self.configure("corp.example")
+        passwd = self.root / "etc/passwd"
+        root, ann = passwd.read_text().splitlines(keepends=True)
+        away = [f"away{user}:x:{user}:{user}::/away/{user}:/bin/sh\n" for user in range(2000, 2020)]
+        passwd.write_text("".join([root, *away[:15], ann, *away[15:]]))
+        self.settings_file("ann").write_text(f"GOPROXY=http://{OTHER_PUBLIC},direct\n")
+        (self.root / "away").mkdir()
+        # The server of this mount never answers.
+        script = 'exec 7<>/dev/fuse && mount -i -t fuse -o fd=7,rootmode=40000,user_id=0,group_id=0,allow_other none "$0/away" && "$@"'
+        words = ["unshare", "--mount", "sh", "-c", script, str(self.root), PROGRAM, "clients", "configure", "--root", str(self.root)]
+        words += ["--config", str(self.edge.folder / "cluster.toml")]
+        output = subprocess.run(words, env=self.edge.environment, check=True, capture_output=True, text=True, timeout=120).stdout
+        self.assertEqual([len(set(re.findall(rf"/away/\d+ {reason}", output))) for reason in ("does not respond", "was not reached")], [16, 4], output)
+        self.assertEqual(self.settings("ann")["GOPROXY"], f"{MIRROR},direct")
 
 
 class PrintedSettings(Scenario):
