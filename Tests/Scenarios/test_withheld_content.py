@@ -196,6 +196,7 @@ class ClientNodes(Withholding):
         self.assertTrue(is_stored(unpinned))
         wait_until(is_evicted, "the store is full")
         self.registry.down = True
+        self.assert_refuses(box, PAYROLL, self.payroll)
         self.leave(box)
         self.assert_serves(box, PAYROLL, self.payroll, ANN)
 
