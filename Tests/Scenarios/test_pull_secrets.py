@@ -330,4 +330,5 @@ class OtherMachines(PrivateScenario):
         for name in (HOST, "ghcr.io"):
             path = f"/v2/shop/report/manifests/1?ns={name}"
             wait_until(lambda path=path: node.ask("GET", path).status == 200, f"the site serves {path}", 60)
-        self.assertIn(node.ask("GET", layer).status, (401, 403))
+        # The node has withheld the layer, and the head office does not have it.
+        self.expect(node.ask("GET", layer), 404)
