@@ -22,7 +22,7 @@ from test_site_join import enrollment as site_enrollment
 from upstreams import Image, Registry
 
 RELEASE, OTHER, FORGED = Image("release"), Image("of another site"), Image("forged")
-LOGIN_PREFIX = "edgenode_client_v2."
+LOGIN_PREFIX = "edgenode_client_v2_"
 OPERATOR_ROUTES = [
     ("GET", "/api/v1/sites"), ("POST", "/api/v1/sites"), ("GET", "/api/v1/sites/settings?all=true"), ("POST", "/api/v1/sites/diagnostics"),
     ("POST", "/api/v1/rollouts/till"), ("DELETE", "/api/v1/rollouts/till"), ("GET", "/api/v1/pins"), ("GET", "/api/v1/peers"),

@@ -4,7 +4,7 @@ import Support
 /// A `ClientLogin` that the admitting member has signed. No other member signs it again, so that it ends with that
 /// member's signatures however long it has been in use.
 package struct SignedLogin: Sendable, Equatable {
-    package static let prefix = ClientLogin.prefix + "v2."
+    package static let prefix = ClientLogin.prefix + "v2_"
     private static let purpose = "login"
     private static let textLimit = 512
 
