@@ -4,6 +4,7 @@ import NIOCore
 import OCIClient
 import RegistryCore
 import Support
+import Synchronization
 import Upstream
 
 /// Passes a request in a tunnel to the real registry, with the client's own credentials. Its response is not stored.
@@ -27,6 +28,10 @@ package struct RegistryFallback: Sendable {
         "authorization", "content-length", "edgenode-", "expect", "forwarded", "host", "proxy-", "via",
         "x-forwarded-", "x-real-ip",
     ]
+
+    /// The uploads of devices that have a large buffer, in all tunnels. Further ones are slower, but never refused.
+    private static let bufferedUploads = Mutex(0)
+    private static let bufferedUploadLimit = 8
 
     let name: String
     let isHeadOffice: Bool
@@ -70,11 +75,19 @@ package struct RegistryFallback: Sendable {
             forwarded.deadline = deadline
             // The name may have another address by the time of the connection.
             forwarded.needsPublicAddress = mayBeFirewalled && !needsLogin
+            var isBuffered = false
+            defer { if isBuffered { Self.bufferedUploads.withLock { $0 -= 1 } } }
             if let upload = request.upload {
                 // Only the registry knows whether the caller may push, and it may be slow to say so.
                 switch callers {
                 case .localDocker: upload.admit()
-                case .network: upload.admit(buffer: .small)
+                case .network:
+                    isBuffered = Self.bufferedUploads.withLock { count in
+                        guard count < Self.bufferedUploadLimit else { return false }
+                        count += 1
+                        return true
+                    }
+                    upload.admit(buffer: isBuffered ? .large : .small)
                 }
                 let length = request.headers["Content-Length"].flatMap { Int64($0) }
                 forwarded.body = (UpstreamRequestBody(bodyStart) { try await upload.next() }, length)
