@@ -129,7 +129,17 @@ struct MemberTrustTests {
         claim.removedMembers = [ClientProfile.Member(key: "\(honest.id)")]
         var trust = trust(knowing: honest, hostile)
         trust.learn(from: claim)
-        #expect(refusal(honest.proof(), trust) == nil)
+        #expect(refusal(honest.proof([hostile.vouch(for: honest)]), trust) == nil)
+    }
+
+    @Test func aKeyThatTheMembersNoLongerListStopsVouching() throws {
+        let member = try node()
+        let former = try node()
+        let server = try node()
+        var trust = trust(knowing: member, former)
+        #expect(refusal(server.proof([former.vouch(for: server)]), trust) == nil)
+        trust.learn(from: profile(listing: member))
+        #expect(refusal(server.proof([former.vouch(for: server)]), trust) == .notVouchedFor)
     }
 
     @Test func aWithdrawalOutranksEarlierCertificatesOnly() throws {

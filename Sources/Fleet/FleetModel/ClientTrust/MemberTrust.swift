@@ -27,7 +27,7 @@ package struct MemberTrust: Codable, Sendable, Equatable {
     /// The cluster's first root key. Nil at an enrolled site.
     package let root: WireText<NodeID>?
     package private(set) var rotations: [WireText<KeyRotation>] = []
-    /// The members and head office nodes that need no voucher, the latest first.
+    /// The members and head office nodes that need no voucher.
     package private(set) var known: [WireText<MemberKey>]
     package private(set) var acceptsLegacy: Bool
     private var revocations: WireText<RevocationList>?
@@ -115,7 +115,6 @@ package struct MemberTrust: Codable, Sendable, Equatable {
     /// - Parameter proof: that of the profile's sender.
     package mutating func learn(from profile: ClientProfile, proof: MemberProof? = nil) {
         guard let roster = profile.roster, roster.tag == tag else { return }
-        let before = self
         if let roots = roots(following: roster.rotations.map(\.value)) {
             rotations = roots.rotations.map(WireText.init)
             learn(revocations: roster.revocations?.value, under: roots)
@@ -124,14 +123,20 @@ package struct MemberTrust: Codable, Sendable, Equatable {
             let keys = profile.removedMembers.compactMap { try? NodeID(parsing: $0.key) }.map(WireText.init)
             removed = Array((keys.filter { !removed.contains($0) } + removed).prefix(Self.removedLimit))
         }
-        // A member that has just lost the trust may have named keys that the others do not know.
-        let earlier = self == before ? known : []
         if let granted = proof?.certificate {
             withdrawals.removeAll { $0.value.node == granted.node && granted.isRenewal(after: $0.value) }
         }
-        let added = roster.members.prefix(MemberRoster.limit).filter { !earlier.contains($0) }
-        known = Array((added + earlier).filter { !isRefused($0.value) }.prefix(Self.knownLimit))
+        learn(members: Array(roster.members.prefix(MemberRoster.limit)))
         acceptsLegacy = acceptsLegacy && roster.acceptsLegacy
+    }
+
+    /// A complete list replaces the known keys, among which may be a former key of the head office, or keys that a member
+    /// has named before it lost the trust. Members that the sender has not met still have their vouchers.
+    private mutating func learn(members listed: [WireText<MemberKey>]) {
+        let unlisted = listed.count < MemberRoster.limit ? [] : known.filter { !listed.contains($0) }
+        let next = Array((listed + unlisted).filter { !isRefused($0.value) }.prefix(Self.knownLimit))
+        // Each sender has its own order, which is no reason to save the enrollment again.
+        if Set(next) != Set(known) { known = next }
     }
 
     private mutating func learn(revocations offered: RevocationList?, under roots: RootHistory) {
