@@ -4,7 +4,7 @@ import re
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import ROOT
+from harness import ROOT, wait_until
 from machines import Machine
 from networks import Network, ShopNetwork
 from requirements import needs_root, needs_tools
@@ -82,5 +82,8 @@ class SiteTutorial(unittest.TestCase):
         self.assertIn(image_id, till.run(f"docker pull {image} && docker inspect {image}"))
         self.assertIn(image_id, till.run(f"podman --storage-driver vfs pull {image}"))
         self.assertIn(image_id, till.run(f"ctr image pull --snapshotter native --hosts-dir /etc/containerd/certs.d {image}"))
+        # The first module makes its prefix private. The script's timer would take up to a minute to notice.
+        settings = "systemctl start edgenode-refresh 2>/dev/null || true; su -l cashier -c 'go env GONOSUMDB'"
+        wait_until(lambda: "corp.example" in till.run(settings), "go's settings have the private prefix")
         source = till.run(f"su -l cashier -c 'go mod download {MODULE}@v1.{version}.0 && cat go/pkg/mod/{MODULE}@v1.{version}.0/prices.go'")
         self.assertIn(f"package prices // release {version}", source)
