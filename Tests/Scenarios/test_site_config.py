@@ -72,7 +72,7 @@ class Checks(InventoryScenario):
 
     def test_a_node_of_release_0_4_keeps_its_profile(self):
         profile, node = self.enroll("shop-old", self.add_site("shop-old")), SimulatedSite("shop-old")
-        known = {name: value for name, value in profile.items() if name not in ("additions", "ca", "removedNodes", "clientRevocations")}
+        known = {name: value for name, value in profile.items() if name not in ("additions", "ca", "removedNodes", "clientRevocations", "voucher", "formerKeys")}
         digest = hashlib.sha256(json.dumps(known, sort_keys=True, separators=(",", ":")).encode()).digest()[:16]
         self.assertIn(digest, self.expect(self.hq.ask("GET", node.report(), login("shop-old")), 200).body)
         [warning] = self.site("config", "--all", "--set", "log.level=debug")["warnings"]
