@@ -390,6 +390,9 @@ class RealClients(Scenario):
         self.offer("docker.io", "a.test", "b.test")
         till.run("systemctl reload edgenode")
         wait_until(lambda: "b.test" in till.run(f"cat /{DROP_IN}"), "podman gets the new registry")
+        # This dockerd's builder trusts the CA for a later registry only after a restart.
+        self.wait_for_problems("local_restart_pending")
+        till.run("systemctl reset-failed && systemctl restart docker")
         self.wait_for_problems()
 
         till.run("systemctl stop edgenode")
