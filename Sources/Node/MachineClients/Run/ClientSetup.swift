@@ -27,6 +27,7 @@ package struct ClientSetup: Sendable {
 
     private static let lockTimeout = Duration.seconds(300)
     private static let updateLimit = 10
+    private static let dockerJobTimeout = Duration.seconds(60)
 
     private let root: MachineRoot
 
@@ -79,7 +80,8 @@ package struct ClientSetup: Sendable {
         }
     }
 
-    /// systemd misses a change of the file while the update runs, so this repeats until the file is as it was read.
+    /// systemd misses a change of the file and a restart of dockerd while the update runs, so this repeats until both are
+    /// as they were at its start.
     private func update(from dataDirectory: String) throws -> SetupReport {
         var report = SetupReport(isDryRun: false)
         var applied: SetupFacts?
@@ -91,14 +93,26 @@ package struct ClientSetup: Sendable {
             let machine = Machine(root, task: .update, records: records, facts: facts)
             machine.dataDirectory = dataDirectory
             machine.mirror = try UpstreamURL(parsing: setup.mirror).origin
+            let dockerd = root.stamp(of: DockerDaemon.pidFile)
             var run = SetupRun(on: machine, isDryRun: false)
             let earlier = report
             report = try run.perform()
             report.files = earlier.files + report.files
             report.commands = earlier.commands + report.commands
-            applied = report.hasConflict ? nil : facts
+            if records.files[DockerProxySetup.dropIn] != nil { awaitDockerJob(on: machine) }
+            let isStale = report.hasConflict || root.stamp(of: DockerDaemon.pidFile) != dockerd
+            applied = isStale ? nil : facts
         }
         return report
+    }
+
+    /// Waits while systemd starts, stops or restarts dockerd.
+    private func awaitDockerJob(on machine: Machine) {
+        let deadline = ContinuousClock.now + Self.dockerJobTimeout
+        let query = ["systemctl", "show", "--value", "--property", "Job", "docker.service"]
+        while ContinuousClock.now < deadline, (try? machine.run(query))?.contains(where: \.isNumber) == true {
+            usleep(200_000)
+        }
     }
 
     /// Needs neither the node, its configuration nor a network.
