@@ -115,6 +115,13 @@ class Node:
     def log(self):
         return (self.folder / "log").read_text()
 
+    def wait_for_log(self, text):
+        """The node writes its log in the background, so a line can appear after the response that caused it."""
+        self.wait_for_log_match(re.escape(text))
+
+    def wait_for_log_match(self, pattern):
+        wait_until(lambda: re.search(pattern, self.log), f"the log matches {pattern}")
+
     def describe(self):
         """Whether the node runs, and the last warnings, errors and ended problems in its log."""
         status = self.process.poll()

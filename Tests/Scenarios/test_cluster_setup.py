@@ -125,7 +125,7 @@ class Commands(Scenario):
         expected = "cluster.seeds has no effect, because this node is not a member"
         self.assertIn(expected, node.command("config", "check").stderr)
         node.start()
-        self.assertIn(expected, node.log)
+        node.wait_for_log(expected)
         self.assertRegex(node.command("status").stdout, f"PROBLEM.*{expected}.*cluster init --start")
         doctor = node.command("doctor", "--offline", check=False)
         self.assertEqual((doctor.returncode, doctor.stdout.count(expected)), (1, 1))

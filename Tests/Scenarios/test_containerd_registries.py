@@ -114,7 +114,7 @@ class UnlistedRegistries(MirrorScenario):
             self.pull(node, image, name, source=NEIGHBOR)
         self.assertTrue(empty.requests)
         self.assertEqual(own.requests, [])
-        self.assertIn("broken.test/hosts.toml: it is not valid TOML", node.log)
+        node.wait_for_log("broken.test/hosts.toml: it is not valid TOML")
         # The node does not recognize its port, which the system chose, so it must detect the loop.
         self.hosts("corp.test", f'server = "{other.url}"\n[host."{node.url}"]\n')
         wait_until(lambda: "reloaded changed files" in node.log, "the node reloads", 30)

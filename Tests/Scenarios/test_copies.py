@@ -194,7 +194,7 @@ class HeadOffice(RolloutScenario):
         self.site.command("export", "--include-private", "-o", self.site.folder / "bundle", f"{APP}:pulled")
         self.site.configure(hosted())
         self.restart(self.site)
-        self.assertIn("cached before this node hosted it (2)", self.site.log)
+        self.site.wait_for_log("cached before this node hosted it (2)")
         for reference in ("stable", "pulled", OLD.digest) * 2:
             self.expect(self.site.ask("HEAD", f"/v2/{APP}/manifests/{reference}"), 404)
             self.expect(self.site.ask("GET", f"/v2/{APP}/manifests/{reference}"), 404)
@@ -232,7 +232,7 @@ class Log(DeletionScenario):
         with open(data(node) / "store/hosted.log", "ab") as log:
             log.write(b"ENHL")
         node.start()
-        self.assertIn("discarded 4 unreadable bytes", node.log)
+        node.wait_for_log("discarded 4 unreadable bytes")
         self.assertNotIn("log of hosted content", alarms(node))
 
     def test_the_released_position_is_read(self) -> None:

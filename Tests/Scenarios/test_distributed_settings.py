@@ -145,7 +145,7 @@ class GoingBack(RoutedScenario):
     def assert_went_back(self, reason):
         self.reaches("reverted")
         wait_until(lambda: "went back" in str(site_of(self.hq, "shop")), "the fleet shows the problem")
-        self.assertRegex(self.shop.log, f"went back to the previous settings.*{reason}")
+        self.shop.wait_for_log_match(f"went back to the previous settings.*{reason}")
         self.assertIn("went back to the previous settings", self.status())
         self.assertNotIn("proxy =", self.shop.command("config", "show").stdout)
 

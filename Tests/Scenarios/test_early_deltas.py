@@ -89,10 +89,10 @@ class EarlyDeltas(FullStores, RolloutScenario):
         self.source.hook = pause
         self.pull(first, "v2", self.new)
         self.assert_delta(first)
-        self.assertIn("its base was expanded during the download", self.hq.log)
+        self.hq.wait_for_log("its base was expanded during the download")
         self.assertNotIn("reusing the cached reproducibility check", self.hq.log)
         wait_until(lambda: list(self.hq.folder.rglob("*.delta")), "the delta is cached")
         self.restart(self.hq)
         self.pull(second, "v2", self.new)
         self.assert_delta(second)
-        self.assertIn("reusing the cached reproducibility check", self.hq.log)
+        self.hq.wait_for_log("reusing the cached reproducibility check")

@@ -94,7 +94,7 @@ class Restored(OfficeScenario):
         self.assertEqual(revisions(hq), {"till": 3, "later": 1})
         self.completes(hq, "shop-a")
         self.assert_serves(shop, 3)
-        self.assertRegex(hq.log, f"push its lost images again .*{BUILDS[3].digest}")
+        hq.wait_for_log_match(f"push its lost images again .*{BUILDS[3].digest}")
         self.assertEqual(progress(hq, "shop-b")["state"], "pending")
         self.assertEqual(hq.command("rollout", "wait", "till", "--timeout", "1s", check=False).returncode, 1)
         self.assertNotEqual(hq.command("rm", "--yes", f"{TILL}@{BUILDS[1].digest}", check=False).returncode, 0)

@@ -122,9 +122,9 @@ class DamagedFiles(IdentityScenario):
                     self.expect(node.ask("GET", TILL), 200)
                     with socket.create_connection(("127.0.0.1", node.port), 30) as connection:
                         trust.wrap_socket(connection, server_hostname="127.0.0.1").close()
-                    self.assertIn(key, node.log)
+                    node.wait_for_log(key)
                     if name in IDENTITY:
-                        self.assertRegex(node.log, f"(restored|created) {file}")
+                        node.wait_for_log_match(f"(restored|created) {file}")
                     if name in ("node.key", "site/enrollment.json", *OTHER_STATE[:3]):
                         self.assertEqual(file.read_bytes(), intact)
                 finally:
@@ -167,7 +167,7 @@ class DamagedFiles(IdentityScenario):
                 try:
                     node.start()
                     self.expect(node.ask("GET", TILL), 200)
-                    self.assertIn(key, node.log)
+                    node.wait_for_log(key)
                 finally:
                     node.stop()
                     file.write_bytes(intact)
@@ -183,7 +183,7 @@ class DamagedFiles(IdentityScenario):
         hq.stop()
         file.unlink()
         hq.start()
-        self.assertIn(key, hq.log)
+        hq.wait_for_log(key)
 
         spare = self.node()
         spare.configure("")
@@ -232,7 +232,7 @@ class DeliberateChanges(IdentityScenario):
         self.assertEqual(list(data(node).rglob("identity.copy")), [data(node) / "site/identity.copy"])
         shutil.rmtree(data(node) / "site")
         node.start()
-        self.assertIn(key, node.log)
+        node.wait_for_log(key)
         self.assertNotIn("login.token", node.command("config", "show").stdout)
         self.assertFalse((data(node) / "site").exists())
 
@@ -345,7 +345,7 @@ class FSGroup(IdentityScenario):
             self.mount(node)
             self.assertEqual(key_of(node), key)
             node.start()
-            self.assertIn(key, node.log)
+            node.wait_for_log(key)
             self.assertNotRegex(node.log, "standalone|failed to restrict|accessible to all")
             self.assert_private(node)
         self.expect(hq.push("site/till", "1", Image("fixed till"), hq.ci), 201)
@@ -355,7 +355,7 @@ class FSGroup(IdentityScenario):
         self.mount(hq, owner=1234)
         hq.start()
         self.assertNotIn("standalone", hq.log)
-        self.assertRegex(hq.log, "failed to restrict .*cluster")
+        hq.wait_for_log_match("failed to restrict .*cluster")
         secrets = [data(hq) / name for name in ("node.key", "cluster/secret", "tls/ca.key", "fleet/inventory.jsonl")]
         self.assertEqual({(file.stat().st_uid, stat.S_IMODE(file.stat().st_mode)) for file in secrets}, {(self.USER, 0o600)})
 
@@ -369,7 +369,7 @@ class FSGroup(IdentityScenario):
         file.chmod(0o440)
         node.start()
         node.stop()
-        self.assertIn(key, node.log)
-        self.assertIn(f"failed to restrict {file}", node.log)
+        node.wait_for_log(key)
+        node.wait_for_log(f"failed to restrict {file}")
         file.chmod(0o444)
         self.assertEqual(node.command("run", check=False).returncode, 77)

@@ -118,4 +118,4 @@ class Sources(NameScenario):
         self.assertEqual(hq.command("config", "check").stderr.count(f"write {TILL}:5"), 2)
         hq.start()
         wait_until(lambda: f"oci/site/till@{self.image.digest}" in pins(hq), "the image is pinned", 30)
-        self.assertIn(f"write {TILL}:5", hq.log)
+        hq.wait_for_log(f"write {TILL}:5")

@@ -292,7 +292,7 @@ class Upgrade(NameScenario):
 
         # The log is written in the background, and a busy peer may answer too late for one request.
         wait_until(explains_refusal, "the node logs why it refuses the tag")
-        self.assertIn("edgenode cluster trust", three.log)
+        three.wait_for_log("edgenode cluster trust")
 
         for name in "n1", "n3":
             one.command("cluster", "grant", name, "resolver")

@@ -156,7 +156,7 @@ class Quarantine(Originals):
         node.start()
         self.assertEqual(self.broken(node, images), ["v1"])
         self.assertIn(images["v1"].digest[7:] + ".record", quarantined(node))
-        self.assertIn(f"quarantined the pushed blob {images['v1'].digest}", node.log)
+        node.wait_for_log(f"quarantined the pushed blob {images['v1'].digest}")
         node.command("gc")
         flip(*damage)
         node.command("verify", check=False)

@@ -98,7 +98,7 @@ class Offers(PartialScenario):
             file.seek(2_000_000)
             file.write(bytes(100))
         self.assertLessEqual(self.cost(other), REST + 1)
-        self.assertIn("is damaged at byte", holder.log)
+        holder.wait_for_log("is damaged at byte")
         [layer] = json.loads(other.command("why", f"{REGISTRY}/app:1", "--json").stdout)["fetches"]
         self.assertEqual((layer["reason"], layer["senders"][0]["name"]), ("partial", "n0"))
         self.assertIn("n0 had part of it from an unfinished download", layer["explanation"])
@@ -108,7 +108,7 @@ class Offers(PartialScenario):
         holder, other = self.prepare()
         interrupt(self.net, holder, self.image, sent=os.urandom(SIZE))
         other.pull("app:1")
-        self.assertIn("got another digest", holder.log)
+        holder.wait_for_log("got another digest")
         self.assertEqual(partial_files(holder, "*"), [])
 
     def test_the_stored_offer_is_served(self):

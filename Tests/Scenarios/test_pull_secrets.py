@@ -124,7 +124,7 @@ class SavedCredentials(PrivateScenario):
         hashes(node).write_text("{")
         node.start()
         self.assert_refused(node, "till", [SHOP])
-        self.assertIn(HASHES, node.log)
+        node.wait_for_log(HASHES)
 
     def test_a_throttled_address_cannot_use_revoked_credentials(self):
         node = self.node(self.table)

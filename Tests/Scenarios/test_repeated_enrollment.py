@@ -164,7 +164,7 @@ class Repetition(SiteScenario):
         self.fails(node, 69, "join", token, "--proxy", closed)
         self.assertEqual(join(node, token)["proxy"], first.url)
         self.assertEqual([join(node, token, "--proxy", second.url)["changed"] for _ in range(2)], [True, False])
-        self.assertRegex(node.log, "reloaded the configuration.*upstream")
+        node.wait_for_log_match("reloaded the configuration.*upstream")
         node.configure(f'[upstream]\nproxy = "{first.url}"\n')
         self.assertIn("overridden by upstream.proxy", node.command("config", "show").stdout)
 

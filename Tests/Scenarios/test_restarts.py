@@ -120,7 +120,7 @@ class Turns(RestartScenario):
         dead.stop()
         self.configure("limits.idle_timeout=70s")
         self.await_states("applied", "pending")
-        self.assertIn("waiting for shop-2 before restarting", self.shop.log)
+        self.shop.wait_for_log("waiting for shop-2 before restarting")
 
     def test_settings_that_fail_on_the_first_node_are_not_tried_on_the_second(self):
         self.interval = "3s"
@@ -192,7 +192,7 @@ class Process(RestartScenario):
         program.chmod(0o644)
         request.close()
         self.assertEqual(self.shop.process.wait(60), 69)
-        self.assertIn("the node cannot restart itself", self.shop.log)
+        self.shop.wait_for_log("the node cannot restart itself")
 
     def test_a_stop_signal_at_any_moment_of_a_restart_stops_the_node(self):
         node = self.node("")
@@ -222,7 +222,7 @@ class Process(RestartScenario):
         shop.start()
         self.configure("limits.idle_timeout=70s")
         self.reaches("applied")
-        self.assertIn(RESTARTING, shop.log)
+        shop.wait_for_log(RESTARTING)
         self.assertEqual(json.loads(next(shop.folder.glob("**/run.json")).read_text())["process"], 1)
         os.kill(int(process_file(shop, f"task/{shop.process.pid}/children").read_text()), signal.SIGTERM)
         self.assertEqual(shop.process.wait(60), 0)

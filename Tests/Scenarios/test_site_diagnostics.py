@@ -53,7 +53,7 @@ class Diagnostics(SiteScenario):
 
         for name, answer in ask(hq, "logs", "shop").items():
             self.assertIn(f"serving url=http://127.0.0.1:{nodes[name].port}", messages(answer))
-            self.assertRegex(nodes[name].log, "diagnostic request .* verb=logs")
+            nodes[name].wait_for_log_match("diagnostic request .* verb=logs")
         text = hq.command("site", "doctor", "shop", "--offline", check=False).stdout
         self.assertNotIn("has not applied", text)
         for node in nodes.values():

@@ -165,7 +165,7 @@ class Join(SiteScenario):
         two.start()
         wait_until(lambda: "removed from the site" in one.command("peers").stdout, "the removed node is refused")
         wait_until(lambda: "removed from the site" in two.command("peers").stdout, "it learns of the refusal")
-        self.assertIn("removed from the site", one.log)
+        one.wait_for_log("removed from the site")
         self.assertNotIn("cluster.member]]", one.log + two.log + findings(two, "membership", "member", "members"))
         self.assertRegex(findings(one, "TLS certificate"), "not valid for oslo.corp.example .*tls init")
         self.assertIn("CA has changed", one.command("tls", "init").stderr)

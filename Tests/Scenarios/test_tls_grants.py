@@ -59,7 +59,7 @@ class Grants(ClusterScenario):
         request(shop, "login.corp.example", "10.1.2.3", "n1.internal", "n3.internal")
         wait_until(lambda: "lacks login.corp.example" in shop.log, "the member reports the missing names")
         self.assertEqual(certified(shop), {shared})
-        self.assertRegex(office.log, "not granted.*login.corp.example")
+        office.wait_for_log_match("not granted.*login.corp.example")
         self.assertRegex(shop.command("doctor", check=False).stdout, r"(?s)not valid for login.corp.example.*tls grant KEY")
         self.refused(office, "have changed", "grant", "--pending", reviewed)
         self.refused(office, "--permit bank.example", "grant", key(shop), "bank.example")

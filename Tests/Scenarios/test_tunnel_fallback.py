@@ -249,4 +249,4 @@ class OwnMachine(RealRegistry):
         self.assert_pulls(docker, "vendor/agent:1", LOGIN)
         self.save_docker_settings(node, authorityKey="damaged")
         assert_refused(docker)
-        self.assertIn("run edgenode clients configure", node.log)
+        node.wait_for_log("run edgenode clients configure")

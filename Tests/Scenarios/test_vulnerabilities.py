@@ -85,7 +85,7 @@ class Mirror(VulnerabilityScenario):
             source = self.source(*(advisory(number, LIB, affected=affected(events)) for number in range(count)))
             node = self.node(source.table)
             wait_until(lambda node=node: "failed to update the vulnerability database" in node.log, "the database is refused")
-            self.assertIn(reason, node.log)
+            node.wait_for_log(reason)
             self.assertLess(node.peak_memory, 300)
             node.stop()
 
@@ -402,7 +402,7 @@ class Denial(VulnerabilityScenario):
         self.get(node, "v1.0.0.zip")
         self.get(node, "v1.0.0.zip")
         self.assertRegex(check(node, "report only")["summary"], "^1 would")
-        self.assertIn("GO-2020-0001", node.log)
+        node.wait_for_log("GO-2020-0001")
 
     def test_no_database_fails_closed(self):
         base = self.serve(VersionProxy("v1.0.0")).table + BUNDLES_ONLY + DENY

@@ -211,7 +211,7 @@ class Settings(ZoneScenario):
         for node in nodes:
             self.assertIn("cluster.copies", self.reload(node, cluster="copies = 4"))
         wait_until(lambda: self.holders(nodes, "app:v1") == nodes, "every node has the image", 60)
-        self.assertIn("cluster.copies = 4 has no full effect", nodes[0].log)
+        nodes[0].wait_for_log("cluster.copies = 4 has no full effect")
 
     def test_the_key_is_reported_outside_a_cluster(self):
         node = self.node()

@@ -145,7 +145,8 @@ import Upstream
                 return [.send(.answer(200, #"{"Version":"v1.0.0"}"#))]
             }
             if asked.path != other, asked.count > 1 { return [.hang] }
-            return [.send(.answer(200, "v1.\(asked.count).0\n"))]
+            // A request that overlaps the end of a refresh can start one more.
+            return [.send(.answer(200, "v1.\(min(asked.count, 3)).0\n"))]
         } _: { upstream in
             var settings = TestNode.Settings(upstream.url)
             settings.go = { $0.refreshTimeout = .seconds(2) }
@@ -158,6 +159,7 @@ import Upstream
                 // An answer in time takes back what was held against the upstream.
                 for path in [silent, silentToo] { _ = await node.get(path) }
                 #expect(await node.get(other).text == "v1.2.0\n", "the answer comes behind it")
+                try await waitUntil { upstream.count(other) == 3 }
                 try await waitUntil { await node.get(other).text == "v1.3.0\n" }
             }
         }
