@@ -14,24 +14,13 @@ struct GoSetup {
     struct Defaults: Codable {
         /// The lines of go.env, in which a distribution may change go's defaults.
         let variables: [UInt8]
-        /// The patterns that the system's shell profiles assign to `GOPRIVATE`, or nil if one computes the value.
-        let exported: [String]?
     }
-
-    private static let userProfiles = [
-        ".profile", ".bash_profile", ".bashrc", ".zshenv", ".zprofile", ".zshrc",
-    ]
 
     let machine: Machine
 
     var defaults: Defaults {
         let goRoot = machine.program("go").map { $0 + "/../../go.env" }
-        let profiles =
-            ["/etc/environment", "/etc/profile"]
-            + ((try? machine.files(in: "/etc/profile.d", suffix: ".sh")) ?? [])
-        return Defaults(
-            variables: goRoot.flatMap { try? machine.read($0) } ?? [],
-            exported: exportedPatterns(in: profiles))
+        return Defaults(variables: goRoot.flatMap { try? machine.read($0) } ?? [])
     }
 
     /// Plans the settings of the users who are created later.
@@ -94,7 +83,7 @@ struct GoSetup {
             return nil
         }
         plan.edit(path, .variable(name: "GOPROXY", value: list(with: proxies), added: [mirror]), for: .go)
-        addUnchecked(in: home, of: who, exported: defaults.exported, value: value, to: &plan)
+        addUnchecked(in: home, of: who, value: value, to: &plan)
         return proxy
     }
 
@@ -118,7 +107,7 @@ struct GoSetup {
 
     /// Adds the site's private modules to `GONOSUMDB`.
     private func addUnchecked(
-        in home: String, of who: String, exported: [String]?, value: (String) -> String?,
+        in home: String, of who: String, value: (String) -> String?,
         to plan: inout ClientPlan
     ) {
         let direct = Self.patterns(in: value("GONOPROXY") ?? value("GOPRIVATE") ?? "")
@@ -134,13 +123,16 @@ struct GoSetup {
         guard !missing.isEmpty else { return }
         if value("GONOSUMDB") == nil {
             // Once GONOSUMDB is set, go no longer derives it from a GOPRIVATE in the environment.
-            let own = exportedPatterns(in: Self.userProfiles.map { "\(home)/\($0)" })
-            guard let exported, let own else {
+            let assigned = ShellProfiles(on: machine, home: home).assignments.filter {
+                $0.name == "GOPRIVATE"
+            }
+            guard assigned.allSatisfy({ $0.value != nil }) else {
                 return plan.notes.append(
                     "a shell profile of \(who) computes GOPRIVATE, so GONOSUMDB was not set; add \(missing.joined(separator: ",")) to it by hand"
                 )
             }
-            for pattern in exported + own where !unchecked.contains(pattern) { unchecked.append(pattern) }
+            let exported = assigned.compactMap(\.value).flatMap(Self.patterns)
+            for pattern in exported where !unchecked.contains(pattern) { unchecked.append(pattern) }
             let note =
                 "go's GONOSUMDB now lists the site's private modules, so a job that sets GOPRIVATE must set GONOSUMDB too"
             if !plan.notes.contains(note) { plan.notes.append(note) }
@@ -149,21 +141,6 @@ struct GoSetup {
         let list = (unchecked + added).joined(separator: ",")
         plan.edit(
             home + Machine.goSettingsPath, .variable(name: "GONOSUMDB", value: list, added: added), for: .go)
-    }
-
-    /// Returns the patterns that shell profiles assign to `GOPRIVATE`, or nil if one computes the value.
-    private func exportedPatterns(in profiles: [String]) -> [String]? {
-        var patterns: [String] = []
-        for path in profiles {
-            for line in MarkedText.lines(of: (try? machine.read(path)) ?? []) {
-                let statement = line.prefix { $0 != "#" }
-                guard let name = statement.firstRange(of: "GOPRIVATE=") else { continue }
-                let word = statement[name.upperBound...].prefix { !$0.isWhitespace && $0 != ";" }
-                guard !word.contains(where: "$`\\".contains) else { return nil }
-                patterns += Self.patterns(in: String(word.filter { $0 != "\"" && $0 != "'" }))
-            }
-        }
-        return patterns
     }
 
     /// Returns the URL of an entry of `GOPROXY`, or nil unless that is a well-known public proxy.
