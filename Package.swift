@@ -654,7 +654,7 @@ let testSuites: [Target] = [
     tests("ProblemsTests", ["Problems", "ProblemTestSupport", "Logging"]),
     tests("ClientProxyTests", ["ClientProxy"]),
     tests("MachineClientsTests", ["MachineClients", "OCI", "Support", "NodeTestSupport"]),
-    tests("ContainerdConfigTests", ["ContainerdConfig"]),
+    tests("ContainerdConfigTests", ["ContainerdConfig", "NodeConfig"]),
     tests(
         "ClientConfigTests",
         [

@@ -61,7 +61,7 @@ struct ClientPlanTests {
     @Test(arguments: [
         (
             "containerd", "/etc/containerd/config.toml",
-            "version = 2\n\(cri).registry.mirrors.x]\nendpoint = []", "rejects"
+            "version = 2\n\(cri).registry]\nmirrors = {x = {endpoint = []}}", "cannot be edited"
         ),
         ("containerd", "/etc/containerd/config.toml", "version = 2\n[plugins", "cannot be used"),
         ("dockerd", "/etc/docker/daemon.json", "{\"debug\": true,}", "not a JSON object"),

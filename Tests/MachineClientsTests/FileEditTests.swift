@@ -74,6 +74,6 @@ struct FileEditTests {
     @Test func blockGivesBackTheLineThatItReplaced() {
         let text = MarkedText.inserting(["new"], into: "a\r\n  old\r\nb\r\n", at: 1, replaces: true)
         #expect(reverting(.marked(text), in: text + "c\n") == "a\r\n  old\r\nb\r\nc\n")
-        #expect(reverting(.marked(text), in: text.replacing(MarkedText.end, with: "")) == nil)
+        #expect(reverting(.marked(text), in: text.replacing("# END edgenode clients", with: "")) == nil)
     }
 }

@@ -20,8 +20,8 @@ package struct DaemonConfig {
     private(set) var sandboxImage: String?
     /// The `auth` table of each host.
     private(set) var logins: [String: [String: TOMLNode]] = [:]
-    /// Whether there are registry settings that containerd rejects together with `config_path`.
-    package private(set) var hasLegacySettings = false
+    /// The registry settings that containerd rejects together with `config_path`, by their files.
+    package private(set) var legacySettings: [String: LegacyMirrors] = [:]
     package private(set) var isCRIDisabled = false
     /// Whether containerd 2.1 pulls without its transfer service, which takes all of `config_path` as one directory.
     private var pullsLocally = false
@@ -96,6 +96,7 @@ package struct DaemonConfig {
     func problem(using directory: String) -> Problem? {
         if isCRIDisabled { return Problem(.containerdCRIDisabled, subject: path) }
         guard let listed = hostsDirectories.first else {
+            let hasLegacySettings = !legacySettings.isEmpty
             if let k0s, !hasLegacySettings { return k0s.missingLines(for: directory) }
             let plugin = Self.plugin(version)
             return hasLegacySettings
@@ -153,8 +154,7 @@ package struct DaemonConfig {
         }
         // The deprecated form, whose keys are URLs.
         for (url, auth) in registry["auths"]?.members ?? [:] { logins[url] = auth.members }
-        let hasTLS = registry["configs"]?.members.values.contains { $0.members["tls"] != nil } == true
-        if hasTLS || registry["mirrors"]?.members.isEmpty == false { hasLegacySettings = true }
+        legacySettings[file] = LegacyMirrors(registry: registry)
     }
 
     private static func absolute(_ pattern: String, in file: String) -> String {

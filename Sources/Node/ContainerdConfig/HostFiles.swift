@@ -5,7 +5,6 @@ import Support
 
 /// Reads and replaces files that belong to the machine's administrator. All methods block.
 enum HostFiles {
-    /// The remedy for a file that may exist on the host, outside the pod's mounts.
     /// Returns nil if the file does not exist. A dangling link is an error, because its target may exist on the host.
     static func read(_ path: String) throws -> [UInt8]? {
         var status = stat()

@@ -100,7 +100,7 @@ struct HostsCopy {
         }
         for (key, values) in [("capabilities", table["capabilities"]?.stringValues ?? []), ("ca", copies)]
         where !values.isEmpty {
-            lines.append("\(key) = [\(values.map { StringLiteral.quoted($0) }.joined(separator: ", "))]")
+            lines.append("\(key) = \(HostsEditor.list(values))")
         }
         return lines
     }

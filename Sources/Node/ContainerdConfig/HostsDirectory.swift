@@ -232,16 +232,11 @@ package struct HostsDirectory {
         }
     }
 
-    /// Returns the values of `ca` and `client` for certificate files in Docker's layout.
-    private static func certificateKeys(in directory: String, prefix: String) throws -> [String: String] {
-        guard HostFiles.exists(directory) else { return [:] }
+    private static func certificateKeys(in directory: String, prefix: String) throws -> [(
+        key: String, line: String
+    )] {
+        guard HostFiles.exists(directory) else { return [] }
         let names = try HostFiles.names(in: directory).filter { !HostFiles.exists("\(directory)/\($0)/") }
-        func quoted(_ name: String) -> String { StringLiteral.quoted(prefix + name) }
-        let pairs = names.filter { $0.hasSuffix(".cert") }.map { name in
-            let key = "\(name.dropLast(".cert".count)).key"
-            return "[\(quoted(name)), \(quoted(names.contains(key) ? key : name))]"
-        }
-        let keys = ["ca": names.filter { $0.hasSuffix(".crt") }.map(quoted), "client": pairs]
-        return keys.filter { !$0.value.isEmpty }.mapValues { "[\($0.joined(separator: ", "))]" }
+        return HostsEditor.certificateKeys(for: names.map { prefix + $0 })
     }
 }

@@ -25,10 +25,7 @@ package struct MirrorEndpoint: Sendable, Equatable {
 
     /// Returns the lines of the mirror's table in `hosts.toml`.
     func table(caFile: String?, proofs: [String]) -> [String] {
-        var lines = [
-            "[host.\(StringLiteral.quoted(origin.description))]", "  capabilities = [\"pull\", \"resolve\"]",
-            "  dial_timeout = \"1s\"",
-        ]
+        var lines = HostsEditor.table(for: origin.description) + ["  dial_timeout = \"1s\""]
         if !proofs.isEmpty {
             lines.append("  header = { \(ContainerdLogin.header) = \"\(proofs.joined(separator: " "))\" }")
         }

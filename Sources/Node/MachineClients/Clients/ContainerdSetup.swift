@@ -23,6 +23,9 @@ struct ContainerdSetup {
         let config = try readConfig()
         guard !config.isCRIDisabled else { return }
         let listed = config.hostsDirectories.map { "/" + $0.trimmed { $0 == "/" } }
+        if listed.isEmpty, let legacy = try legacySetup(in: config) {
+            return try add(legacy, to: &plan)
+        }
         var checked = mirrored
         if let first = listed.first, first != MachineClient.containerdHosts {
             checked = HostsSetup(machine: machine, client: .containerd, directories: listed).add(to: &plan)
@@ -31,6 +34,40 @@ struct ContainerdSetup {
             try setConfigPath(in: config, to: listed.first ?? MachineClient.containerdHosts, plan: &plan)
         }
         plan.checks += checked.prefix(1).map { .init(tool: .cri, client: .containerd, registry: $0) }
+    }
+
+    /// Returns nil unless the CRI plugin uses the older registry settings.
+    func legacySetup(in config: DaemonConfig) throws(SettingsError) -> LegacyMirrorSetup? {
+        // In containerd 1.x, an imported file replaces all settings of the plugin.
+        let effective = config.legacySettings.filter { config.version >= 3 || $0.key == config.lastCRIFile }
+        guard let (path, settings) = effective.min(by: { $0.key < $1.key }) else { return nil }
+        guard effective.count == 1 else {
+            throw SettingsError(
+                path, "is one of several files with registry mirrors or TLS settings; move them into one file"
+            )
+        }
+        let root = try TOMLNode(try machine.text(path) ?? "", in: path)
+        let mirror = machine.mirror
+        return LegacyMirrorSetup(
+            url: { HostsSetup.url(of: mirror, for: $0) }, path: path,
+            plugin: Self.plugin(in: root, of: config),
+            settings: settings)
+    }
+
+    private func add(_ legacy: LegacyMirrorSetup, to plan: inout ClientPlan) throws(SettingsError) {
+        let registries = machine.facts.registries
+        let text = try legacy.adding(registries, to: try machine.text(legacy.path) ?? "")
+        plan.edit(legacy.path, .marked(text), for: .containerd)
+        plan.containerdConfigFile = legacy.path
+        plan.checks += registries.prefix(1).map { .init(tool: .cri, client: .containerd, registry: $0) }
+    }
+
+    /// Returns the name that the CRI plugin has in one of the files.
+    private static func plugin(in root: TOMLNode, of config: DaemonConfig) -> String {
+        var version = config.version
+        if case .integer(let number) = root["version"]?.value { version = number }
+        guard version <= 1 else { return DaemonConfig.plugin(version) }
+        return (1...3).reversed().map(DaemonConfig.plugin).first { root["plugins"]?[$0] != nil } ?? "cri"
     }
 
     private func needsConfigPath(_ config: DaemonConfig, listed: [String]) throws(SettingsError) -> Bool {
@@ -47,7 +84,7 @@ struct ContainerdSetup {
         return true
     }
 
-    private func readConfig() throws(SettingsError) -> DaemonConfig {
+    func readConfig() throws(SettingsError) -> DaemonConfig {
         do {
             return try DaemonConfig(
                 path: Self.configFile,
@@ -67,20 +104,9 @@ struct ContainerdSetup {
         throws(SettingsError)
     {
         let path = config.lastCRIFile ?? Self.configFile
-        guard !config.hasLegacySettings else {
-            throw SettingsError(
-                path,
-                "has registry mirrors or TLS settings, which containerd rejects together with config_path; "
-                    + "move them to hosts.toml files in \(directory)")
-        }
         let present = try machine.text(path) ?? MarkedText.inserting(["version = 2"], into: "")
         let root = try TOMLNode(present, in: path)
-        let plugins = (1...3).reversed().map(DaemonConfig.plugin)
-        var version = config.version
-        if case .integer(let number) = root["version"]?.value { version = number }
-        let plugin =
-            version > 1
-            ? DaemonConfig.plugin(version) : plugins.first { root["plugins"]?[$0] != nil } ?? "cri"
+        let plugin = Self.plugin(in: root, of: config)
         func registry(in root: TOMLNode?) -> TOMLNode? { root?["plugins"]?[plugin]?["registry"] }
 
         let setting = "  config_path = \(StringLiteral.quoted(directory))"

@@ -3,14 +3,13 @@ import ContainerdConfig
 import NodeConfig
 import OCI
 import Support
+import Upstream
 
 /// Adds the mirror to the `hosts.toml` files that containerd and docker read.
 ///
 /// A client reads the first directory that exists for a registry, and in it either `hosts.toml` or the certificate
 /// files. A new `hosts.toml` hides those files and the later directories, so it must repeat their settings.
 struct HostsSetup {
-    private static let chartMarker = "# BEGIN edgenode"
-
     let machine: Machine
     let client: MachineClient
     /// The directories that the client searches, of which the first is written.
@@ -66,7 +65,7 @@ struct HostsSetup {
             let path = directory + "/hosts.toml"
             if let text = try machine.text(path) {
                 let root = try TOMLNode(text, in: path)
-                guard !MarkedText.lines(of: text.utf8).contains(Self.chartMarker) else {
+                guard !MarkedText.lines(of: text.utf8).contains(MarkedFile.Markers.chart.begin) else {
                     throw SettingsError(path, "is managed by edgenode's Helm chart")
                 }
                 guard index == 0 || !Self.hasRelativePaths(root) else {
@@ -90,48 +89,39 @@ struct HostsSetup {
 
     /// Returns the lines that name the certificate files in a directory.
     private func certificateKeys(in directory: String) throws(SettingsError) -> [String] {
-        let keyFiles = try machine.files(in: directory, suffix: ".key")
-        let authorities = try machine.files(in: directory, suffix: ".crt")
-        let pairs = try machine.files(in: directory, suffix: ".cert").map { certificate in
-            let key = certificate.dropLast("cert".count) + "key"
-            return Self.list([certificate, keyFiles.first { $0 == key } ?? certificate])
-        }
-        var lines: [String] = []
-        if !authorities.isEmpty { lines.append("ca = \(Self.list(authorities))") }
-        if !pairs.isEmpty { lines.append("client = [\(pairs.joined(separator: ", "))]") }
-        return lines
+        let paths = try machine.files(in: directory, suffix: "")
+        return HostsEditor.certificateKeys(for: paths).map(\.line)
     }
 
     private func addingMirror(for registry: RegistryHost, to present: String, at path: String)
         throws(SettingsError) -> String
     {
-        let root = try TOMLNode(present, in: path)
-        let hosts = root["host"]?.members ?? [:]
-        let url = "\(machine.mirror)/v2/\(registry)"
-        guard hosts[url] == nil else { return present }
+        let editor: HostsEditor
+        do { editor = try HostsEditor(MarkedText.file(present)) } catch {
+            throw SettingsError(path, "cannot be edited: \(error)")
+        }
+        let url = Self.url(of: machine.mirror, for: registry)
+        guard editor.hosts[url] == nil else { return present }
         var keys: [String] = []
-        var tables = Self.table(for: url) + ["  override_path = true"]
+        var tables = HostsEditor.table(for: url) + ["  override_path = true"]
         if client == .docker {
-            let copied = hosts.isEmpty ? try dockerSettings(for: registry) : nil
+            let root = try TOMLNode(present, in: path)
+            let copied = editor.hosts.isEmpty ? try dockerSettings(for: registry) : nil
             let server =
                 root["server"] == nil
                 ? ["server = \(StringLiteral.quoted(copied?.server ?? Self.server(of: registry)))"] : []
-            let capabilities = "capabilities = \(Self.list(MirrorSettings.serverCapabilities))"
+            let capabilities = "capabilities = \(HostsEditor.list(MirrorSettings.serverCapabilities))"
             keys = server + (root["capabilities"] == nil ? [capabilities] : [])
             tables += copied?.tables ?? []
         }
-        // Clients try the hosts in the order of the file.
-        let firstHost = hosts.values.compactMap(\.line).min().map { $0 - 1 }
-        var text = MarkedText.inserting(tables, into: present, at: firstHost)
-        if !keys.isEmpty { text = MarkedText.inserting(keys, into: text, at: 0) }
-        let result = try? TOMLNode(text, in: path)
-        let isBeforeTable = firstHost.map {
-            TextDecoding.trimmed(MarkedText.lines(of: present.utf8)[$0]).hasPrefix("[")
+        do { return String(decoding: try editor.adding(tables, topLevel: keys), as: UTF8.self) } catch {
+            throw SettingsError(path, "cannot be edited: \(error)")
         }
-        guard isBeforeTable != false, result?["host"]?.members[url] != nil else {
-            throw SettingsError(path, "does not list its mirrors as [host.\"URL\"] tables")
-        }
-        return text
+    }
+
+    /// Returns the URL at which containerd gets a registry's images from the node.
+    static func url(of mirror: UpstreamOrigin, for registry: RegistryHost) -> String {
+        "\(mirror)/v2/\(registry)"
     }
 
     /// dockerd ignores `registry-mirrors` and `insecure-registries` for a registry whose file lists a host.
@@ -153,7 +143,8 @@ struct HostsSetup {
         for url in urls where seen.insert(url).inserted {
             let host = url.split(separator: "/").dropFirst().first.map(String.init) ?? url
             let isRegistry = isInsecure && host == registry.text
-            tables += Self.table(for: url, capabilities: isRegistry ? MirrorSettings.serverCapabilities : nil)
+            let capabilities = isRegistry ? MirrorSettings.serverCapabilities : HostsEditor.mirrorCapabilities
+            tables += HostsEditor.table(for: url, capabilities: capabilities)
             if insecure.contains(host) { tables.append("  skip_verify = true") }
             tables += try certificateKeys(in: "\(directories[0])/\(host)").map { "  " + $0 }
         }
@@ -162,16 +153,5 @@ struct HostsSetup {
 
     private static func server(of registry: RegistryHost) -> String {
         "https://" + (registry == .dockerHub ? "registry-1.docker.io" : registry.text)
-    }
-
-    private static func table(for url: String, capabilities: [String]? = nil) -> [String] {
-        [
-            "[host.\(StringLiteral.quoted(url))]",
-            "  capabilities = \(list(capabilities ?? MirrorSettings.nodeCapabilities))",
-        ]
-    }
-
-    private static func list(_ texts: [String]) -> String {
-        "[" + texts.map(StringLiteral.quoted).joined(separator: ", ") + "]"
     }
 }

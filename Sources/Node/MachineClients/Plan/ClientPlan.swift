@@ -40,7 +40,7 @@ package struct ClientPlan {
     package var needsDockerRestart = false
     /// The CA of dockerd's tunnels, if it has any.
     var dockerAuthority: DockerAuthority?
-    /// The file of containerd in which the plan sets `config_path`.
+    /// The file of containerd whose change needs a restart.
     package var containerdConfigFile: String?
 
     package init() {}
