@@ -26,7 +26,7 @@ find_answering_nodes() {
         0:200:*) answering="$answering $node" ;;
         *:*:?*) ;;
         0:404:) unchecked "any client, because $node runs an earlier release; upgrade it and run this again" && return 1 ;;
-        0:40[13]:) unchecked "any client, because $node says: $(head -n 1 "$scratch/answer" | tr -cd '[:print:]')" && return 1 ;;
+        0:40[13]:) unchecked "any client, because $node says: $(head -n 1 "$scratch/answer" | printable)" && return 1 ;;
         0:*) silent="${silent:+$silent; }$node: HTTP status $code" ;;
         *) silent="${silent:+$silent; }$node: $(head -n 1 "$scratch/error")" ;;
         esac
@@ -49,7 +49,9 @@ check_pull() {
     image=$3/edgenode--builtin/check:$tag
     "$2" >"$scratch/output" 2>&1 </dev/null
     code=$?
-    cause=$(sed '/^[[:space:]]*$/d' "$scratch/output" | tail -n 1 | tr -cd '[:print:]' | cut -c 1-600)
+    # BusyBox's timeout has the status of the terminated command.
+    [ "$code" != 143 ] || code=124
+    cause=$(sed '/^[[:space:]]*$/d' "$scratch/output" | tail -n 1 | printable | cut -c 1-600)
     [ "$code" != 124 ] || cause='no result within 30 s'
     if was_served; then
         [ "$code" != 0 ] || { has_checked=yes && printf '%s\n' "checked: $1 pulls $3 from the node" && return; }

@@ -12,7 +12,7 @@ print_user_registries() {
         [ ! -f "$main" ] || { printf "#overrides %s\n" "$main" && exit; }
         for file in "$main".d/*.conf "${main%/*}"/policy.json "${main%/*}"/registries.d/*.yaml; do
             [ ! -f "$file" ] || [ ! -r "$file" ] || { printf "#file %s\n" "$file" && cat "$file" && echo; }
-        done') && printf '#file\n%s\n' "$files" | tr -cd '[:print:]\t\n'
+        done') && printf '#file\n%s\n' "$files" | printable '\t\n'
 }
 # shellcheck disable=SC2046 # A list of users.
 print_users_registries() {

@@ -5,6 +5,9 @@
 
 wanted='' ca='' earlier_cas='' brief='' refusal=''
 
+# printable [CHARACTERS]: copies only printable ASCII and these characters. BusyBox's tr has no class [:print:].
+# shellcheck disable=SC2120 # The argument is optional.
+printable() { tr -cd " -~${1-}"; }
 # Prints a message once.
 say() {
     case $said in *"<$1>"*) return ;; esac

@@ -18,7 +18,7 @@ print_result() {
     [ "$(managed_settings)" = "$settings_before" ] || changed=true
     [ "$changed" = true ] && echo 'the client settings were changed' || echo 'nothing was changed'
     [ "$json" ] || exit $code
-    error=$(printf '%s\n' "${refusal:-see the messages on standard error}" | head -n 1 | tr -cd '[:print:]' | sed 's/[\\"]/\\&/g')
+    error=$(printf '%s\n' "${refusal:-see the messages on standard error}" | head -n 1 | printable | sed 's/[\\"]/\\&/g')
     [ $code = 0 ] && error=null || error=\"$error\"
     printf '{"changed": %s, "error": %s}\n' "$changed" "$error" >&3
     exit $code

@@ -19,7 +19,7 @@ name_other_dockers() {
     fi
     # A home may be on a server that is down.
     sign=$(timeout -s KILL 5 sh -c 'ls -d /run/user/*/docker.sock; ls -d /home/*/.config/systemd/user/docker.service' 2>/dev/null |
-        head -n 1 | tr -cd '[:print:]')
+        head -n 1 | printable)
     [ "$sign" ] || return 0
     message="rootless docker ($sign) is not configured, because it does not read /etc/docker. Use the system's dockerd or podman instead"
     if [ -S /var/run/docker.sock ]; then say "note: $message"; else refuse "$message"; fi

@@ -81,7 +81,7 @@ configure_go_user() {
     notes=$(printf '%s\n' "$fallback" | edit_go_env 30 "read -r fallback; $go_script"'[ $? = 0 ] && go env -w "GOPROXY=$(go env GOPROXY)$fallback" &&
         { [ "$(go env GOPRIVATE)$(go env GONOPROXY)" != none ] || go env -u GONOPROXY; }')
     code=$?
-    [ -z "$notes" ] || printf '%s\n' "$notes" | tr -cd '[:print:]\n' >&2
+    [ -z "$notes" ] || printf '%s\n' "$notes" | printable '\n' >&2
     [ $code = 0 ] && text=$(read_go_env) && write_lines "$copies/written" "$text" || return
     [ "$text" = "$current" ] || : >"$state/go-changed"
     printf '%s\n' "configured go for $user"
