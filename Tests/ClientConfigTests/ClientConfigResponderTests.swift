@@ -83,11 +83,11 @@ struct ClientConfigResponderTests {
                 {
                   "log-opts": { "registry-mirrors": ["not here"], "max-size": "10m" },
                   "registry-mirrors": [
-                    "https://mirror.corp"
+                    "https://former.corp:4890"
                   ],
                   "insecure-registries" : ["edge:4890"]
                 }
-                """, ["http://edge:4890", "https://mirror.corp"], ["edge:4890"]
+                """, ["http://edge:4890", "https://former.corp:4890"], ["edge:4890"]
             ),
             (#"{"hosts":["a\"]"],"registry-mirrors":[]}"#, ["http://edge:4890"], ["edge:4890"]),
         ] as [(String, [String], [String])])
@@ -121,7 +121,7 @@ struct ClientConfigResponderTests {
                 mirrors:
                     docker.io:
                         endpoint:
-                        - "http://edge:48900" # another one
+                        - "http://edge2:4890" # another one
                 configs:
                     "corp.example:5000":
                         auth: {username: ci}
@@ -135,7 +135,7 @@ struct ClientConfigResponderTests {
                     docker.io:
                         endpoint:
                         - "http://edge:4890"
-                        - "http://edge:48900" # another one
+                        - "http://edge2:4890" # another one
                 configs:
                     "corp.example:5000":
                         auth: {username: ci}

@@ -84,7 +84,7 @@ struct ExistingSettingsTests {
             .docker,
             on: [
                 "etc/docker/daemon.json": """
-                {"registry-mirrors": ["https:\\/\\/hub.corp.test/", "https://hub.corp.test"],
+                {"registry-mirrors": ["http://edge:4890", "https:\\/\\/hub.corp.test/", "https://hub.corp.test"],
                  "insecure-registries": ["127.0.0.0/8", "hub.corp.test", "https://\(Self.corp)"]}
                 """,
                 "etc/docker/certs.d/\(Self.corp)/ca.crt": "pem",
@@ -162,6 +162,8 @@ struct ExistingSettingsTests {
                 location = "docker.io"
                 mirror-by-digest-only = true
                 [[registry.mirror]]
+                location = "former:4890"
+                [[registry.mirror]]
                 location = "hub.corp.test"
                 insecure = true
                 """,
@@ -170,7 +172,8 @@ struct ExistingSettingsTests {
         #expect(
             try await machine.parsed(Self.dropIn) == """
                 {'registry': [{'prefix': 'docker.io', 'location': 'docker.io', 'mirror-by-digest-only': true, 'mirror': [\
-                {'location': 'edge:4890/docker.io', 'insecure': true}, {'location': 'hub.corp.test', 'insecure': true}]}, \
+                {'location': 'edge:4890/docker.io', 'insecure': true}, {'location': 'former:4890'}, \
+                {'location': 'hub.corp.test', 'insecure': true}]}, \
                 {'prefix': '\(Self.corp)', 'location': '\(Self.corp)', 'insecure': true, 'mirror': [\
                 {'location': 'edge:4890/images.corp.test_5000', 'insecure': true}]}]}
                 """)
@@ -183,8 +186,8 @@ struct ExistingSettingsTests {
     @Test(
         arguments: [
             (
-                "\n    endpoint:\n      - https://a.test # first\n      - 'https://b.test'",
-                ["https://a.test", "https://b.test"]
+                "\n    endpoint:\n      - http://a.test:4890 # first\n      - 'https://b.test'",
+                ["http://a.test:4890", "https://b.test"]
             ),
             ("", []),
         ] as [(String, [String])])
@@ -214,9 +217,12 @@ struct ExistingSettingsTests {
         (.podman, main, "registry = [{location = \"docker.io\", blocked = true}]\n", "registries.conf:1"),
         (.buildkit, "etc/buildkit/buildkitd.toml", "[registry.\"a\"]\n  insecure = true\n", "by hand"),
         (.k3s, yaml, "mirrors:\n  '*':\n    endpoint: [a]\n", "block style"),
-        (.k3s, yaml, "mirrors:\n  '*':\n    endpoint:\n      - a\n    rewrite:\n      a: b\n", "rewrite"),
         (
-            .k3s, yaml, "mirrors:\n  docker.io:\n    endpoint:\n      - a\n    rewrite:\n      a: b\n",
+            .k3s, yaml, "mirrors:\n  '*':\n    endpoint:\n      - a:4890\n    rewrite:\n      a: b\n",
+            "rewrite"
+        ),
+        (
+            .k3s, yaml, "mirrors:\n  docker.io:\n    endpoint:\n      - a:4890\n    rewrite:\n      a: b\n",
             "rewrite"
         ),
         (.k3s, yaml, "configs:\n  \"*\":\n    tls:\n      insecure_skip_verify: true\n", "configs"),

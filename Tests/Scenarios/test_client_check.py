@@ -14,6 +14,7 @@ from networks import isolate
 from requirements import needs_root, needs_tools
 from rollouts import site_of
 from sites import SiteScenario
+from test_script_routes import BUSYBOX
 from upstreams import Registry, digest_of, module_zip
 
 IMAGE, CERTS = "edgenode--builtin/check", "/etc/containerd/certs.d"
@@ -134,8 +135,8 @@ class RealClients(SiteScenario):
         self.shop.command("join", self.add_site("oslo"))
         self.shop.start()
 
-    def apply(self, status=0):
-        output = self.till.run('curl -fsSk https://10.48.0.1:4890/client-config | sh || echo "status $?"')
+    def apply(self, status=0, shell="sh"):
+        output = self.till.run(f'curl -fsSk https://10.48.0.1:4890/client-config | {shell} || echo "status $?"')
         self.assertEqual(re.findall(r"(?m)^status (\d+)", output), [str(status)] if status else [], output)
         return output
 
@@ -166,6 +167,16 @@ class RealClients(SiteScenario):
         till.run(f"cat >>{override}", '[[registry.mirror]]\nlocation = "localhost:4898/hq.corp.example_4890"\n')
         till.run("touch -d '10 minutes ago' /etc/edgenode-relay/failed-check && systemctl --no-block start edgenode-refresh")
         wait_until(lambda: "podman does not pull" not in json.dumps(site_of(self.hq, "oslo")), "the repeated check ends the problem", 90)
+
+    @needs_tools(BUSYBOX)
+    def test_busybox_gives_the_same_results(self):
+        till = self.till
+        till.put("busybox", (ROOT / ".cache" / BUSYBOX).read_bytes())
+        till.run("mkdir /opt/busybox && install busybox /opt/busybox && /opt/busybox/busybox --install -s /opt/busybox && systemctl start containerd docker")
+        shell = "PATH=/opt/busybox:$PATH /opt/busybox/sh"
+        self.assertEqual(set(re.findall(r"(?m)^checked: (\S+)", self.apply(shell=shell))), {"docker", "ctr", "podman", "go"})
+        till.run("install /dev/stdin /usr/bin/podman", "#!/bin/sh\necho 'Error: the storage is locked' >&2; exit 125\n")
+        self.assertIn("not checked: podman, because Error: the storage is locked\n", self.apply(shell=shell))
 
     def test_a_container_build_downloads_a_private_module(self):
         module = "corp.example/lib"

@@ -117,15 +117,17 @@ class Script(SiteScenario):
         def settings(user):
             return till.run(f"su {user} -c '{go}/bin/go env GOPROXY GOPRIVATE'").split()
 
-        till.run(f"ln -s {go} /usr/local/go && useradd -m first && su first -c '{go}/bin/go env -w GOPROXY=off'")
+        till.run(f"ln -s {go} /usr/local/go && useradd -m first && su first -c '{go}/bin/go env -w GOPROXY=https://goproxy.io'")
+        till.run(f"useradd -m other && su other -c '{go}/bin/go env -w GOPROXY=https://own.test,direct'")
         self.assertEqual(apply("").count("/etc/docker/certs.d/*/hosts.toml"), 1)
         till.run(f"useradd -m second && su first -c '{go}/bin/go env -w GOPRIVATE=own.example'")
         url = f"https://10.0.0.2:{self.shop.port}"
-        apply(f"?url={url}")
+        self.assertIn("go of other does not use the nodes", apply(f"?url={url}"))
+        self.assertEqual(till.run("cat ~other/.config/go/env"), "GOPROXY=https://own.test,direct\n")
         till.run("useradd -m third")
         users = "first", "second", "third", "root"
         proxies = f"{url}|"
-        self.assertEqual([settings(user) for user in users], [[proxies + "off", "own.example"]] + [[proxies + "https://proxy.golang.org,direct"]] * 3)
+        self.assertEqual([settings(user) for user in users], [[proxies + "https://goproxy.io", "own.example"]] + [[proxies + "https://proxy.golang.org,direct"]] * 3)
         self.assertEqual(till.run("find /home -mindepth 1 -user root"), "")
         apply("uninstall")
-        self.assertEqual([settings(user) for user in users], [["off", "own.example"]] + [["https://proxy.golang.org,direct"]] * 3)
+        self.assertEqual([settings(user) for user in users], [["https://goproxy.io", "own.example"]] + [["https://proxy.golang.org,direct"]] * 3)

@@ -128,6 +128,7 @@ pull_with_containers_tool() {
 }
 pull_with_go() {
     home=~root
+    [ ! -e "$state/go/root/own-proxy" ] || { echo 'root keeps its own GOPROXY' && return 69; }
     # The fallback would hide the node's error.
     proxies=$(cd / && env -i PATH="$PATH" HOME="$home" GOTOOLCHAIN=local go env GOPROXY | sed 's/^/GOPROXY=/' |
         without_public_proxies | sed 's/^GOPROXY=//; s/[,|]direct$//')
@@ -136,6 +137,7 @@ pull_with_go() {
 }
 # Each prints why its client does not pull a registry from the nodes, and fails unless the user's settings prevent it.
 docker_bypass() {
+    [ "$1" = docker.io ] && [ -e "$state/clients/docker" ] && own_mirror_reason && return
     [ "${docker_proxy-}" ] && [ "$1" != docker.io ] && [ ! -e "/etc/docker/certs.d/$1/edgenode.crt" ] && is_direct "$1" && direct_reason "$1"
 }
 podman_bypass() { grep -sF "# $1 is not pulled" /etc/containers/registries.conf.d/edgenode.conf | sed 's/^#/for podman,/' | grep .; }
@@ -153,6 +155,8 @@ check_docker_pulls() {
             check_pull docker pull_with_docker "$registry" 'Restart dockerd when its containers may stop, check its proxy settings'
             case $failed_clients in *docker*) break ;; esac
         done
+    elif reason=$(docker_bypass docker.io); then
+        unchecked "$reason"
     else
         case $mirrors in
         *"${nodes%% *}"*) check_pull docker pull_with_docker docker.io "Add the node to dockerd's NO_PROXY if it has a proxy" ;;

@@ -53,7 +53,7 @@ put_registries() {
 $(printf '%s\n' "$users_files" | sed -n 's/^#overrides //p' | head -n 100)
 LIST
     keep_signatures || { refuse "$root$target was not written, because the signature settings could not be applied to the mirrors" && return; }
-    text=$(printf '%s\n' "$wanted" "${users_files:-#file}" | awk -v own="${target##*/}" -v relay="${relay_url-}" "$(cat merge-registries.awk)" "$@") || {
+    text=$(printf '%s\n' "$wanted" "${users_files:-#file}" | awk -v own="${target##*/}" -v relay="${relay_url-}" -v hint="$package_hint" "$(cat merge-registries.awk)" "$@") || {
         refuse "$root$target was not written, because it might disable the existing registry settings reported above"
         return
     }

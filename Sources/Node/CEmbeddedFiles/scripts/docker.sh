@@ -5,16 +5,35 @@
 json_functions="$(cat json.awk)"
 # merge_json PATH TEXT: adds the lists of TEXT to a JSON file, and leaves the rest of it unchanged.
 merge_json() {
-    file=$root$1 wanted=$2
+    file=$root$1 wanted=$2 change='added the node to'
+    if reason=$(own_mirror_reason); then
+        say "note: $reason. $package_hint"
+        wanted=$(printf '%s\n' "$wanted" | sed '/"registry-mirrors"/d') change=updated
+    fi
     find_base
     text=$([ ! -s "$base" ] || printf '%s\n' "$wanted" | awk "$json_functions""$(cat merge-json.awk)" - "$base") || text=
     # docker-proxy.sh sets $docker_proxy.
     if [ "${docker_proxy-}" ]; then wanted=$(with_proxy "$wanted") text=${text:+$(with_proxy "$text")}; fi
-    merged
+    merged "$change"
 }
-# Prints the distinct strings of a list in daemon.json, without a trailing slash.
+# docker_list KEY [FILE]: prints the distinct strings of a list in daemon.json, without a trailing slash.
 docker_list() {
-    [ ! -s "$root/etc/docker/daemon.json" ] || awk -v key="\"$1\"" "$json_functions""$(cat json-list.awk)" "$root/etc/docker/daemon.json"
+    set -- "$1" "${2:-$root/etc/docker/daemon.json}"
+    [ ! -s "$2" ] || awk -v key="\"$1\"" "$json_functions""$(cat json-list.awk)" "$2"
+}
+# Fails unless the first mirror that the user has given docker is not a node. It may have other images than Docker Hub.
+own_mirror_reason() (
+    name=/etc/docker/daemon.json && file=$root$name
+    if is_own; then file=$state/original$name; fi
+    first=$(docker_list registry-mirrors "$file" | sed -n 1p)
+    [ "$first" ] && ! is_node "$first" && echo "docker pulls docker.io without the nodes, because $name has a mirror of its own"
+)
+# Takes back a hosts.toml that an earlier run has written, also if this run keeps the other earlier files.
+release_docker_hosts() {
+    [ -e "$state/written$1" ] || return 0
+    list=$state/clients/docker
+    grep -vFx -e "$1" "$list" | replace_file "$list"
+    release "$1"
 }
 # dockerd does not start if a setting is both a flag and a key of daemon.json.
 check_docker() {
@@ -40,6 +59,10 @@ add_docker_host() {
 # docker ignores insecure-registries and registry-mirrors for a registry that has a hosts.toml, so they are copied.
 put_docker_hosts() {
     registry=${1%/*} && registry=${registry##*/}
+    if [ "$registry" = docker.io ] && own_mirror_reason >/dev/null; then
+        release_docker_hosts "$1"
+        return
+    fi
     insecure=$(docker_list insecure-registries) content=$2 more=
     for entry in $insecure; do
         case ${entry#*://} in 127.0.0.0/8 | ::1/128) ;; */*)

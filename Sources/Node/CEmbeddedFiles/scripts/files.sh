@@ -4,6 +4,9 @@
 . ./records.sh
 
 wanted='' ca='' earlier_cas='' brief='' refusal=''
+# Ends each note about a mirror or a proxy of the machine.
+# shellcheck disable=SC2034 # The files that source this one use it.
+package_hint='The edgenode package can cache from there: see edgenode clients configure'
 
 # printable [CHARACTERS]: copies only printable ASCII and these characters. BusyBox's tr has no class [:print:].
 # shellcheck disable=SC2120 # The argument is optional.
@@ -32,6 +35,12 @@ names_node() {
     done
     return 1
 }
+# Whether a URL is that of a node. One on edgenode's ports may be a former node, or another name of a node.
+is_node() (
+    address=${1#*://} && address=${address%%/*}
+    case " $nodes " in *"://$address "*) exit 0 ;; esac
+    case $address in *:4890 | *:4898) ;; *) exit 1 ;; esac
+)
 # put PATH TEXT: writes a file. One that the script has not written is replaced only with consent.
 put() {
     file=$root$1 text=$2
@@ -83,7 +92,7 @@ find_base() {
     case $nodes in *https://*) [ -s "$base" ] && make_state || return 0 ;; *) return 0 ;; esac
     CAS=$earlier_cas awk -v nodes="$nodes" -v ca="$ca" "$(cat upgrade-tls.awk)" "$base" >"$state/base" && base=$state/base
 }
-# Writes the result of a merge.
+# merged CHANGE: writes the result of a merge, and reports it as "CHANGE FILE".
 merged() {
     rm -f "$state/base"
     claim
@@ -93,7 +102,7 @@ merged() {
     elif [ "$(cat "$file")" = "$text" ]; then
         printf '%s\n' "$file is up to date"
     else
-        write && printf '%s\n' "added the node to $file; the previous version is in $file.old"
+        write && printf '%s\n' "$1 $file; the previous version is in $file.old"
     fi
 }
 # Installs the node's CA certificate where a client looks for it.

@@ -24,10 +24,10 @@ check_k3s() {
 merge_yaml() {
     file=$root$1 wanted=$2
     find_base
-    text=$([ ! -s "$base" ] || printf '%s\n' "$wanted" | awk "$(cat merge-yaml.awk)" - "$base")
+    text=$([ ! -s "$base" ] || printf '%s\n' "$wanted" | awk -v path="$file" -v hint="$package_hint" "$(cat merge-yaml.awk)" - "$base")
     case $? in
-    0) merged ;;
+    0) merged 'added the node to' ;;
     3) rm -f "$state/base" && refuse "$file is unchanged: $text. Merge this by hand:$nl$wanted" ;;
-    *) text= && merged ;;
+    *) text= && merged '' ;;
     esac
 }

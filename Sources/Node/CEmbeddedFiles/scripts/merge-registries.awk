@@ -36,6 +36,7 @@ function read_statement(line,    at, key, value) {
     if (!(at = index(line, "="))) return unreadable()
     key = tolower(substr(line, 1, at - 1)); gsub(/[ \t"\047]/, "", key)
     value = substr(line, at + 1); sub(/^[ \t]*/, "", value)
+    if (section == "[[registry.mirror]]" && key == "location" && !(tables in firstMirror)) firstMirror[tables] = string(value)
     if (section == "[[registry.mirror]]") mirrors[tables] = mirrors[tables] "\n" line
     else if (section ~ /^\[registries[.](block|insecure)\]$/) read_list(value)
     else if (section == "[registries]" || section == "" && key ~ /^registr(y|ies)/) unreadable()
@@ -47,6 +48,8 @@ function read_statement(line,    at, key, value) {
     else if (key == "mirror") unreadable()
     else rest[tables] = rest[tables] "\n" line
 }
+# Whether a mirror is on one of edgenode's ports, or is a mirror of the wanted table.
+function is_node(mirror, table) { sub(/\/.*/, "", mirror); return mirror ~ /:489[08]$/ || index(table, "mirror]]\nlocation = \"" mirror "/") }
 # The table that applies to a registry, or 0 if no table applies.
 function table_of(name, ofUsers,    t, p, host, best) {
     host = name; sub(/:[0-9]+$/, "", host)
@@ -90,6 +93,13 @@ END {
         if (blocked[t]) { tell(skipped "it is blocked in " from[t]); continue }
         if (location[t] != "" && location[t] != prefix[t]) { tell(skipped from[t] " redirects it to another location"); continue }
         if (isLater[t] && prefix[t] == name) { tell(skipped from[t] " takes precedence and has a [[registry]] table for it; add the mirror there"); continue }
+        # The machine's own mirror may have other images than the registry. check.sh reads the comment.
+        if ((t in firstMirror) && !is_node(firstMirror[t], block[b])) {
+            reason = name " is not pulled through the node: " from[t] " has a mirror of its own for it"
+            tell("note: " reason ". " hint)
+            printf "\n\n# %s", reason
+            continue
+        }
         # With a relay, no user may take the machine off the node.
         if (u && prefix[u] != name && !relay) { tell(skipped "that would disable a table in " from[u]); continue }
         if (u && prefix[u] != name) tell("note: the table for " prefix[u] " in " from[u] " no longer applies to " name)

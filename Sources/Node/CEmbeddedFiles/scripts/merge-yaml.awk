@@ -36,6 +36,15 @@ function inherit(    at, j) {
     for (inherited = 0; j && ++j <= count && (is_blank(old[j]) || old[j] ~ /^ *- /); )
         if (!is_blank(old[j]) && !(item(old[j]) in own)) fallback[++inherited] = substr(old[j], indent(old[j]) + 1)
 }
+# Whether the first endpoint for a registry is neither a node nor the registry. It may have other images than the registry.
+function has_own_mirror(registry,    at, j, url) {
+    if (!(at = find("mirrors", 0)) || !(j = find(registry, at)) && !(j = find("*", at)) || !(j = find("endpoint", j))) return 0
+    if (!is_block(j)) return 0
+    for (j++; j <= count && is_blank(old[j]); j++) continue
+    if (old[j] !~ /^ *- / || (url = item(old[j])) in own) return 0
+    sub(/^[a-z]+:\/\//, "", url); sub(/\/(v2\/?)?$/, "", url)
+    return url !~ /:489[08]$/ && !(("https://" url) in own) && url != registry && !(registry == "docker.io" && url == "registry-1.docker.io")
+}
 FILENAME == "-" { if (!is_blank($0)) own[item(wanted[++n] = $0)] = 1; next }
 { sub(/\r$/, ""); old[++count] = $0; if (/\t/) exit (bad = 1) }
 END {
@@ -44,6 +53,12 @@ END {
     for (i = 1; i <= count; i++) if (old[i] ~ /^ *[{]/) exit 1
     for (i = 1; i <= n; i++) {
         deep = indent(wanted[i]); line = substr(wanted[i], deep + 1)
+        if (deep <= 2) {
+            # The entry for a node's own address has no other endpoint.
+            isSkipped = deep == 2 && isMirror && item(wanted[i + 2]) != "http://" name(line) && has_own_mirror(name(line))
+            if (isSkipped) print "note: " name(line) " is not pulled through the node: " path " has a mirror of its own for it. " hint | "cat >&2"
+        }
+        if (isSkipped) continue
         if (deep == 0) {
             isMirror = name(line) == "mirrors"
             section = find(name(line), 0); entry = endpoints = 0

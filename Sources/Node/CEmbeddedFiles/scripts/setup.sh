@@ -24,8 +24,17 @@ name_other_dockers() {
     message="rootless docker ($sign) is not configured, because it does not read /etc/docker. Use the system's dockerd or podman instead"
     if [ -S /var/run/docker.sock ]; then say "note: $message"; else refuse "$message"; fi
 }
+# Whether the shell, the system's environment or a daemon has an HTTP proxy of the user's.
+has_http_proxy() {
+    case ${earlier_proxy-} in '' | "${relay_proxy-}") ;; *) return 0 ;; esac
+    [ -z "$root" ] && [ "${HTTPS_PROXY-}${https_proxy-}" ] && return
+    [ -e "$root/etc/docker/edgenode-proxy.env" ] || ! grep -qs '"https-proxy" *: *"[^"]' "$root/etc/docker/daemon.json" || return 0
+    grep -qsi '^[^#]*https_proxy=[^ ]*[a-z0-9]' "$root/etc/environment" "$root"/etc/systemd/system/docker.service.d/*.conf \
+        "$root"/etc/systemd/system/containerd.service.d/*.conf
+}
 # Saves the uninstall script, and lists what it would remove.
 finish_setup() {
+    ! has_http_proxy || say "note: the nodes do not use this machine's HTTP proxy, and cache nothing if they need it and lack upstream.proxy. $package_hint"
     [ -d "$state" ] || return 0
     print_uninstaller | replace_file "$state/uninstall.sh" || { refuse "cannot write $state/uninstall.sh; free some space and run this again" && return; }
     echo "this machine now has:"

@@ -66,6 +66,11 @@ choose_proxy() {
         for node in $nodes; do direct=$direct,${node#*://}; done
         # Docker Hub stays reachable for logins, pushes and as a fallback.
         direct=$direct,docker.io,docker.com,r2.cloudflarestorage.com
+        # docker would pass over a mirror that it cannot reach, and take Docker Hub's image of the same name.
+        for mirror in $(docker_list registry-mirrors); do
+            address=${mirror#*://}
+            is_node "$mirror" || direct=$direct,${address%%/*}
+        done
         address=${nodes%% *} && address=${address#*://}
         case $address in *\] | *[!0-9]) address=$address:443 ;; *:*) ;; *) address=$address:443 ;; esac
         docker_proxy=http://$address

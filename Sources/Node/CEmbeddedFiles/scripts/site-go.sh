@@ -72,6 +72,11 @@ configure_go_user() {
     copies=$state/go/$user
     mkdir -p "$copies" && write_lines "$copies/original" "$(own_go_env)" || return
     own=$(sed -n 's/^GOPROXY=//p' "$copies/original" | tail -n 1)
+    rm -f "$copies/own-proxy"
+    if has_own_go_proxy "$own"; then
+        keep_own_go_proxy
+        return
+    fi
     fallback="|${own:-https://proxy.golang.org,direct}"
     case $go_fallback in
         private) fallback=$(printf 'GOPROXY=%s\n' "${fallback#|}" | without_public_proxies | sed 's/^GOPROXY=/|/; s/^|$//') ;;
@@ -85,6 +90,18 @@ configure_go_user() {
     [ $code = 0 ] && text=$(read_go_env) && write_lines "$copies/written" "$text" || return
     [ "$text" = "$current" ] || : >"$state/go-changed"
     printf '%s\n' "configured go for $user"
+}
+# Whether a GOPROXY begins with neither a public proxy nor a node. A node would send its names to a public proxy.
+has_own_go_proxy() {
+    set -- "${1%%[,|]*}"
+    [ "$(printf 'GOPROXY=%s\n' "$1" | without_public_proxies)" != GOPROXY= ] && ! is_node "$1"
+}
+# Takes back the changes of an earlier run. The empty copies mean that the file has none of the script's lines.
+keep_own_go_proxy() {
+    text=$(cat "$copies/original")
+    [ "$text" = "$current" ] || { write_go_env "$text" && : >"$state/go-changed"; } || return
+    : >"$copies/written" && : >"$copies/original" && : >"$copies/own-proxy" || return
+    printf '%s\n' "note: go of $user does not use the nodes, because it has a GOPROXY of its own. $package_hint" >&2
 }
 # shellcheck disable=SC2046 # A list of users.
 restore_go() {
