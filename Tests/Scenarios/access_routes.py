@@ -116,6 +116,7 @@ NODE_ROWS = [
     Row("PullCheck.path", "/client-config/check?tag=absent", reading("nothing"), {200}),
     Row('"/edgenode.invalid/"', "/edgenode.invalid/check/@v/v0.0.0-a.info", reading("nothing"), {200}),
     Row("NameTable.path", "/api/v1/names", reading("settings"), {200}),
+    Row("UpstreamProbe.path", "/api/v1/upstreams", reading("settings"), {200}),
     Row("base", "/v2/", reading("login"), {200}),
     Row('"/v2"', "/v2", reading("login"), {200}),
     Row('"/v2/"', "/v2/token?service=edgenode", reading("token"), {200}),

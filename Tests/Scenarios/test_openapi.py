@@ -30,7 +30,7 @@ OTHER_PATHS = {
         "fleet/replica", "fleet/sync", "head-office/join", "head-office/tokens", "names", "oidc/keys",
         "fleet/relay", "fleet/diagnostics", "fleet/diagnostics/peer", "fleet/neighbor",
         "oidc/revocations", "sites/join", "sites/self", "tls/certificate",
-        "clients/join", "clients/self", "clients/member",
+        "clients/join", "clients/self", "clients/member", "upstreams",
     )
 }
 ADMIN, MODULE, TILL = token("root"), "corp.example/lib", {"name": "till"}
@@ -179,6 +179,7 @@ class OpenAPIResponses(SiteScenario):
         for query in component("DiagnosticQuery")["examples"]:
             self.assertEqual({node["state"] for node in self.api("diagnoseSite", body=query)["nodes"]}, {"answered"})
         self.control(shop)("controlDoctor", body={"offline": True})
+        self.control(shop)("controlUpstreams", body={"sources": ["modules"], "timeoutMilliseconds": 4000})
         for operation in ("clearAlarms", "clearAlarmsFromPage"):
             self.api(operation, {"until": "2030-01-31T12:00:00.000Z"}, status=303)
             self.api(operation, status=400)

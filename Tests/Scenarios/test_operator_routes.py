@@ -19,7 +19,7 @@ API = "/api/v1/"
 QUERIES = {
     API + "contents/site",
     API + "rollouts/{name}/plan",
-    *(ADMIN_PREFIX + name for name in ("client-nodes", "doctor", "export", "export-plan", "inventory", "lacking", "peers", "pins", "trials")),
+    *(ADMIN_PREFIX + name for name in ("client-nodes", "doctor", "export", "export-plan", "inventory", "lacking", "peers", "pins", "trials", "upstreams")),
 }
 ROLES = {
     "viewer": {"viewer"},

@@ -1281,6 +1281,57 @@ paths:
         "500": {$ref: "#/components/responses/ControlFailure"}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/v1/admin/upstreams:
+    servers: *control
+    post:
+      operationId: controlUpstreams
+      tags: [Control]
+      summary: Send one request to each upstream, for the check of the machine's clients
+      security: [{controlToken: []}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [sources, timeoutMilliseconds]
+              properties:
+                sources:
+                  type: array
+                  items: {type: string}
+                  description: Names of registries, and `modules`. If it is empty, the response has `suspects` instead.
+                timeoutMilliseconds: {type: integer, minimum: 0, maximum: 65535, description: The node waits for at most 15 s.}
+                advice:
+                  type: object
+                  additionalProperties: {type: string}
+                  description: By source, how a client reaches it. If the node does not, it reports `pulls_bypass_node`.
+      responses:
+        "200":
+          description: The results. A source that the node does not serve is left out.
+          content:
+            application/jsonl:
+              schema:
+                type: object
+                required: [upstreams, suspects]
+                properties:
+                  upstreams:
+                    type: object
+                    additionalProperties:
+                      type: object
+                      required: [state]
+                      properties:
+                        state: {type: string, enum: [reached, unreachable, unknown, unused]}
+                        reason: {type: string}
+                        isThroughParent: {type: boolean}
+                  suspects:
+                    type: array
+                    items: {type: string}
+                    description: The sources that the machine's clients have repeatedly failed to get since the last such call.
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "500": {$ref: "#/components/responses/ControlFailure"}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/admin/index:
     servers: *control
     post:

@@ -7,6 +7,7 @@ import Holds
 import NodeCluster
 import NodeConfig
 import OperatorAPI
+import ProxyFront
 import Replication
 import Retention
 import Support
@@ -91,6 +92,10 @@ extension AdminProtocol {
     /// The output is nil while the node starts.
     static let doctor = OperatorRoute<DoctorRequest, DoctorReply?>(
         admin: "doctor", request: .arguments, response: .optionalField("doctor"), audit: .changesNothing)
+
+    /// Probes the upstreams, for the check of the machine's clients.
+    static let upstreams = OperatorRoute<BypassMonitor.Query, BypassMonitor.Reply>(
+        admin: "upstreams", request: .arguments, response: .line, audit: .changesNothing)
 
     static let runner = OperatorRoute<RunnerService.Request, RunnerService.Reply?>(
         admin: "runner", request: .arguments, response: .optionalField("runner"),

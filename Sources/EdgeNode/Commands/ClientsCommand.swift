@@ -4,6 +4,7 @@ import Glibc
 import MachineClients
 import NodeConfig
 import NodeEnvironment
+import ProxyFront
 import Support
 
 struct ClientsCommand: AsyncParsableCommand {
@@ -20,9 +21,9 @@ struct ClientsCommand: AsyncParsableCommand {
             abstract: "Make this machine's docker, containerd, podman and go use its node.",
             discussion: """
                 If the node is not running, the command enables and starts its service. It keeps your settings, and \
-                ends with a test pull through each client. It stops no container unless you pass --restart-docker. \
-                If a client does not use the node afterwards, it prints the reason and exits with status 73. You can \
-                run it again at any time.
+                ends with a test pull through each client and a request from the node to each upstream. It stops no \
+                container unless you pass --restart-docker. If a test pull fails, or a client reaches an upstream \
+                that the node does not, it prints the reason and exits with status 73. You can run it again at any time.
 
                 EXAMPLES
                   sudo edgenode clients configure --dry-run
@@ -81,7 +82,7 @@ struct ClientsCommand: AsyncParsableCommand {
         @Option(help: ClientSetupOptions.rootHelp, completion: .directory) var root = "/"
 
         func run() async throws {
-            let report = try await ClientSetup(root: root).update()
+            let report = try await ClientSetup(root: root, callNode: NodeClient.askAboutUpstreams).update()
             report.lines.forEach(Terminal.show)
             // The node reports these problems, so the unit does not fail for them.
             for problem in report.problems { Terminal.printError("edgenode: \(problem)") }
@@ -118,7 +119,27 @@ struct ClientSetupOptions: ParsableArguments {
         var request = ClientSetup.Request(info, for: configuration)
         request.isDryRun = dryRun
         request.restartsDocker = restartDocker
-        return try await ClientSetup(root: root ?? "/").configure(request)
+        return try await ClientSetup(root: root ?? "/", callNode: NodeClient.askAboutUpstreams).configure(
+            request)
+    }
+}
+
+extension NodeClient {
+    @Sendable fileprivate static func askAboutUpstreams(in directory: String, _ query: BypassMonitor.Query)
+        async throws -> BypassMonitor.Reply
+    {
+        let folder = DataDirectory(directory)
+        // The node's user writes the run file, so root does not follow the address in it.
+        let socket = ControlSocket(in: folder)
+        let failure = CommandFailure(
+            .unavailable,
+            "the running node does not take that request; if it runs an older release, restart it and run this again"
+        )
+        guard socket.isListening, let token = try RunFile.read(from: folder.runFile)?.token else {
+            throw failure
+        }
+        let client = NodeClient(base: socket.url, token: token, check: ListenerCheck(folder), socket: socket)
+        do { return try await client.call(AdminProtocol.upstreams, query) } catch { throw failure }
     }
 }
 

@@ -2,6 +2,7 @@ import FleetSiteJoin
 import GoGit
 import NodeCluster
 import OCIClient
+import ProxyFront
 import StatusReport
 import StatusUI
 import Support
@@ -17,6 +18,7 @@ struct ActiveUpstreams: Sendable {
     let parents: [Upstream]
     let siteNodes: SiteNodes?
     let git: GitModules?
+    let bypasses: BypassMonitor
     /// Returns the pushes that are queued for upstream registries.
     let pushes: @Sendable () -> [String: NodeStatus.Registry.Pushes]
     let checks: @Sendable () -> [NodeStatus.Check]
@@ -27,6 +29,7 @@ struct ActiveUpstreams: Sendable {
     func states(parentOutages: [String: String?], cluster: ClusterRuntime?) -> [NodeStatus.Upstream] {
         let health = pool.health
         let contacted = ofRegistries.filter { upstream in health.contains { $0.upstream == upstream.name } }
+        let downloadFailures = bypasses.downloadFailures
         var listed: Set<String> = []
         let upstreams = (ofModules + contacted + parents).filter { listed.insert($0.name).inserted }
         let states = upstreams.map { upstream in
@@ -38,6 +41,10 @@ struct ActiveUpstreams: Sendable {
                 name: upstream.name, url: "\(upstream.base)",
                 isHealthy: known.map { $0.state == .up } ?? true,
                 detail: Self.detail(of: known, now: .now), isParent: upstream.isParent ? true : nil)
+            if state.isHealthy, let cause = downloadFailures[upstream.name] {
+                state.isHealthy = false
+                state.detail = cause
+            }
             guard upstream.isParent, state.isHealthy else { return state }
             // A parent's state is known without any client request.
             let isInCluster = upstream.base.origin == .cluster

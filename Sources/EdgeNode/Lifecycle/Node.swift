@@ -254,7 +254,8 @@ package final class Node: Sendable {
                 group.addTask {
                     await SetupPublisher.run(
                         logger: logger, changes: reloader.changes, configuration: { parts.configuration },
-                        rolloutRegistries: { parts.rolloutRegistries })
+                        rolloutRegistries: { parts.rolloutRegistries },
+                        hasSuspects: { parts.bypasses.hasSuspects })
                 }
                 group.addTask { await parts.certificates.run() }
                 group.addTask { await parts.persistent.clientAuthority.run() }

@@ -25,6 +25,7 @@ import NodeConfig
 import NodeEnvironment
 import NodeHealth
 import NodeLogging
+import OperatorAPI
 import PeerExchange
 import Prefetch
 import Problems
@@ -270,7 +271,7 @@ final class NodeComponents: Sendable {
             responder: responder, access: current.clients.accessControls.access,
             policy: current.clients.accessControls.policy, directory: current.registry.directory,
             coordinator: persistent.coordinator, sessions: persistent.logins,
-            isClientNode: current.configuration.mode.isClientNode,
+            isClientNode: current.configuration.mode.isClientNode, bypasses: current.upstreams.bypasses,
             report: PullObserver.observingFallbacks(for: clients, ignoring: BuiltInImage.repository))
         return RegistryTunnels(
             current.configuration, node: node, proxies: current.secrets.proxies,
@@ -345,6 +346,12 @@ final class NodeComponents: Sendable {
         return (current.configuration, current.parser, current.content, current.pinStore(fleet))
     }
 
+    var bypasses: BypassMonitor { serving.withLock { $0.upstreams.bypasses } }
+
+    private var upstreamsHandler: OperatorHandler {
+        AdminProtocol.upstreams.handler { [bypasses] query, _ in await bypasses.answer(query) }
+    }
+
     /// Returns the routes that only the node's own commands may use.
     func controlRoutes(reload: @escaping AdminResponder.Reload) throws(CommandFailure) -> [Router.Route] {
         [
@@ -357,7 +364,7 @@ final class NodeComponents: Sendable {
                     backup: BackupResponder(
                         LocalBackupNode(persistent.hosting, pins: fleet.pins, audit: persistent.audit)),
                     runners: fleet.service.site.runners,
-                    others: [persistent.diagnostics.adminHandler]
+                    others: [persistent.diagnostics.adminHandler, upstreamsHandler]
                         + AdminHandlers.clientNodes(
                             persistent.clientAuthority, table: fleet.service.site.clientNodes.table),
                     reload: reload))

@@ -217,10 +217,15 @@ struct ServingComponents: Sendable {
             modules: modules, pool: pool,
             failures: failures,
             cluster: persistent.cluster, coordinator: persistent.coordinator, git: clients.git)
+        let probe = UpstreamProbe(
+            directory: registry.directory, registries: registry.client,
+            modules: configuration.moduleUpstreams,
+            parents: configuration.parents, transport: transport)
         upstreams = ActiveUpstreams(
             pool: pool, ofModules: configuration.moduleUpstreams.upstreams + databases.flatMap(\.locations),
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
             parents: configuration.parents, siteNodes: persistent.siteNodes, git: clients.git,
+            bypasses: BypassMonitor(probe, logger: output.logger("upstream")),
             pushes: { [responder = registry.responder] in responder.pushes },
             checks: { [policy = persistent.contentPolicy, bucket = persistent.hosting.content.bucket] in
                 accessControls.checks + policy.checks(configuration) + (bucket?.checks ?? [])
@@ -246,10 +251,11 @@ struct ServingComponents: Sendable {
         async let webhooks: Void = persistent.webhooks.run(
             configuration.webhooks, secrets: secrets.webhooks, client: clients.client)
         async let identity: Void? = clients.accessControls.identity?.run()
+        async let bypasses: Void = upstreams.bypasses.run()
         await modules.maintain()
         await identity
         await webhooks
-        _ = await (images, hosting, deltas)
+        _ = await (images, hosting, deltas, bypasses)
     }
 
     var clientAuthorityEnvironment: ClientNodeAuthority.Environment {
@@ -304,7 +310,8 @@ struct ServingComponents: Sendable {
         if let identity { others += identity.loginRoutes + identity.nodeRoutes }
         others += ClientConfigResponder.routes(clientOffer, access: access, observer: fleet.clients)
         others += fleet.service.reportRoutes + [fetch]
-        others += NewMachineGate.guarding(contentRoutes, fleet.service.site)
+        others += NewMachineGate.guarding(
+            BypassObserver.observing(contentRoutes, for: upstreams.bypasses), fleet.service.site)
         var routes = persistent.pullCheck.adding(to: pages + others)
         if configuration.access.settings.anonymousNetworks != nil {
             routes = PublicRoutes.closingOthers(routes, access: access)
@@ -400,6 +407,9 @@ struct ServingComponents: Sendable {
         return registry.routes(behind: imageGate) + [
             Router.Route(
                 .exact(NameTable.path), about: "name table: registries, aliases and hosted modules", names),
+            Router.Route(
+                .exact(UpstreamProbe.path), about: "whether this node reaches its upstreams",
+                UpstreamProbeResponder(upstreams.bypasses.probe, access: clients.accessControls.access)),
             Router.Route(
                 .prefix(DatabaseResponder.path), about: "Go vulnerability database",
                 DatabaseResponder(persistent.contentPolicy.mirror)),

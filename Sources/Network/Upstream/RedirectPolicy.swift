@@ -47,6 +47,11 @@ public struct RedirectPolicy: Sendable {
         return .followIfPublic
     }
 
+    /// Returns whether an error message, also that of another node, says that the policy has refused a server.
+    package static func isCause(ofMessage message: String) -> Bool {
+        message.contains("redirect refused: ") || message.contains("(add it to token_hosts")
+    }
+
     private static func matches(_ host: String, pattern: String) -> Bool {
         if pattern.hasPrefix("*.") { return host.hasSuffix(pattern.dropFirst()) }
         return host == pattern

@@ -16,6 +16,7 @@ package struct TunnelNode: Sendable {
     let sessions: SessionTokenIssuer
     /// A client node does not get docker's logins. It would serve what it fetched with them to all local users.
     let isClientNode: Bool
+    let bypasses: BypassMonitor
     let report: @Sendable (Request, Response) -> Void
 
     /// - Parameters:
@@ -25,6 +26,7 @@ package struct TunnelNode: Sendable {
         responder: any Responder, access: AccessRules, policy: any PolicyControl,
         directory: RegistryDirectory,
         coordinator: FetchCoordinator, sessions: SessionTokenIssuer, isClientNode: Bool,
+        bypasses: BypassMonitor,
         report: @escaping @Sendable (Request, Response) -> Void
     ) {
         self.responder = responder
@@ -34,6 +36,7 @@ package struct TunnelNode: Sendable {
         self.coordinator = coordinator
         self.sessions = sessions
         self.isClientNode = isClientNode
+        self.bypasses = bypasses
         self.report = report
     }
 

@@ -115,6 +115,10 @@ struct TunneledPull: Sendable {
                 return concluded(denial.response)
             }
             node.report(nodeRequest, response)
+            Task {
+                guard let failure = try? await nodeResponse.value() else { return }
+                node.bypasses.noteFallback(after: failure, to: nodeRequest)
+            }
             return response
         }
         if case .success(let response) = outcome, isChallenge(response), nodeResponse.current == nil {
@@ -157,11 +161,6 @@ struct TunneledPull: Sendable {
 }
 
 extension Response {
-    fileprivate var errorBytes: [UInt8] {
-        guard case .array(let bytes) = body else { return [] }
-        return bytes
-    }
-
     fileprivate var errorMessage: String {
         let message = RegistryErrorBody.decode(errorBytes)?.errors.first?.message
         return message.map { String($0.prefix(1000)) } ?? "\(status.code) \(status.reason)"

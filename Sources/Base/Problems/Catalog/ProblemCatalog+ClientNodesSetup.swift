@@ -4,6 +4,7 @@ extension ProblemCatalog {
         codes: [
             .localRestartPending, .localClientUnconfigured, .localClientUnsupported, .localPullFailed,
             .localCommandFailed, .localClientsOutdated, .localRestoreFailed, .localUserSkipped,
+            .localDaemonOutdated, .pullsBypassNode,
         ])
 }
 
@@ -14,6 +15,21 @@ extension ProblemCode {
         text: "{subject} pulls from the node only after a restart, which may stop its containers",
         remedy: "when the containers may stop, run on that machine: sudo systemctl restart {subject:shell}",
         isPublic: true)
+
+    package static let localDaemonOutdated = ProblemCode(
+        "local_daemon_outdated", .warning,
+        summary: "a daemon on the node's machine has not read its new settings",
+        text: "{subject} may pull without the node, because {reason}",
+        remedy: "the problem ends when it has restarted")
+
+    package static let pullsBypassNode = ProblemCode(
+        "pulls_bypass_node", .error,
+        summary: "clients pull past the node, so their content is not cached",
+        text: "pulls of {subject} go past the node, and are not cached: {reason}",
+        remedy: """
+            correct the node's way to the upstream, such as upstream.proxy, upstream.ca_files or redirect_hosts, \
+            then run on that machine: sudo edgenode reload
+            """)
 
     package static let localClientUnconfigured = ProblemCode(
         "local_client_unconfigured", .error,

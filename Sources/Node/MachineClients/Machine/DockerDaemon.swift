@@ -20,6 +20,7 @@ package struct DockerDaemon: Sendable {
             case noProxy = "NoProxy"
             case driverStatus = "DriverStatus"
             case registryConfig = "RegistryConfig"
+            case rootDirectory = "DockerRootDir"
         }
 
         let version: String
@@ -29,6 +30,7 @@ package struct DockerDaemon: Sendable {
         /// With a password masked.
         package let httpsProxy: String?
         package let noProxy: String?
+        let rootDirectory: String?
         private let driverStatus: [[String]]?
         private let registryConfig: RegistryConfig?
 

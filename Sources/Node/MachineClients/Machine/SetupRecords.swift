@@ -54,6 +54,10 @@ struct SetupRecords: Codable, Equatable, Sendable {
     var unverified: [MachineClient] = []
     /// The stamp of containerd's socket when its configuration was changed.
     var outdatedContainerd: String?
+    /// The stamp of dockerd's PID file when a `hosts.toml` was changed while its builder was in use.
+    var outdatedBuilder: String?
+    /// The identities of the other processes that were running when their files were changed.
+    var outdatedDaemons: [String]?
     var dockerAuthority: DockerAuthority?
 
     init() {}

@@ -27,6 +27,8 @@ struct ShellProfiles {
 
     /// In the order in which a login reads them.
     private(set) var assignments: [Assignment] = []
+    /// The first file in the home that exists but cannot be read.
+    private(set) var unreadable: SettingsError?
     private var exported: Set<String> = []
     private var latest: [String: Assignment] = [:]
     private var fileCount = 0
@@ -48,6 +50,18 @@ struct ShellProfiles {
         for path in ["/etc/profile"] + files("/etc/profile.d", ".sh") + Self.systemScripts + own {
             addScript(path)
         }
+        for path in own where unreadable == nil {
+            do throws(SettingsError) { _ = try machine.read(path) } catch { unreadable = error }
+        }
+    }
+
+    /// The values that each file leaves exported. Any of them may apply, because a session reads only some of the files.
+    var exports: [Assignment] {
+        var seen: Set<[String]> = []
+        let lasting = assignments.reversed().filter {
+            !$0.isLocal && seen.insert([$0.path, $0.name]).inserted
+        }
+        return lasting.reversed().filter { exported.contains($0.name) && $0.value != "" }
     }
 
     /// The last assignment to an exported variable, or nil if programs get no value for it.

@@ -15,6 +15,8 @@ struct CheckPull {
 
     let check: ClientPlan.Check
     let machine: Machine
+    /// What the client gets in addition to a minimal environment.
+    let variables: [String: String]
     /// A new tag, by which the node recognizes the pull.
     let tag = "t" + String(UInt64.random(in: 0 ... .max), radix: 16)
 
@@ -52,7 +54,7 @@ struct CheckPull {
     /// Root's settings are checked, whoever has called sudo.
     private var environment: [String: String] {
         let account = machine.accounts.first { $0.user == 0 }
-        return ["PATH": machine.searchPath, "HOME": account?.home ?? "/root"]
+        return variables.merging(["PATH": machine.searchPath, "HOME": account?.home ?? "/root"]) { $1 }
     }
 
     private func withScratchDirectory(_ body: (String) throws -> Void) throws {
@@ -127,7 +129,8 @@ struct CheckPull {
         let frame = [0, 0, 0, UInt8(message.count / 256), UInt8(message.count % 256)] + message
         let output = try machine.run(
             [
-                "curl", "-q", "-sS", "-D", "-", "-o", "/dev/null", "--http2-prior-knowledge", "--unix-socket",
+                "curl", "-q", "--noproxy", "*", "-sS", "-D", "-", "-o", "/dev/null",
+                "--http2-prior-knowledge", "--unix-socket",
                 ContainerdSetup.socket, "-H", "Content-Type: application/grpc", "-H", "TE: trailers",
                 "--data-binary",
                 "@-", "http://localhost/runtime.v1.ImageService/\(method)",
@@ -165,7 +168,7 @@ struct CheckPull {
     private func pullWithGo(in scratch: String) throws {
         try require("go")
         // With a HOME, go would leave telemetry files there.
-        let variables = [
+        let own = [
             "PATH": machine.searchPath, "GOENV": (environment["HOME"] ?? "") + Machine.goSettingsPath,
             "GOPATH": scratch,
             "GO111MODULE": "on", "GOTOOLCHAIN": "local", "GOFLAGS": "-modcacherw", "GOWORK": "off",
@@ -179,6 +182,6 @@ struct CheckPull {
                 "env", "--chdir=/", machine.program("go") ?? "go", "list", "-m",
                 "edgenode.invalid/check@v0.0.0-\(tag)",
             ],
-            environment: variables, within: Self.timeout)
+            environment: variables.merging(own) { $1 }, within: Self.timeout)
     }
 }

@@ -4,11 +4,16 @@ import Glibc
 import NodeConfig
 import NodeEnvironment
 import Problems
+import ProxyFront
 import Support
 import Upstream
 
 /// Configures the clients of the node's own machine, and undoes that (Sources/Node/client-nodes.md).
 package struct ClientSetup: Sendable {
+    /// Calls the node that has the data directory.
+    package typealias NodeCall =
+        @Sendable (_ dataDirectory: String, BypassMonitor.Query) async throws -> BypassMonitor.Reply
+
     package struct Request: Sendable {
         let facts: SetupFacts
         let dataDirectory: String
@@ -30,9 +35,15 @@ package struct ClientSetup: Sendable {
     private static let dockerJobTimeout = Duration.seconds(60)
 
     private let root: MachineRoot
+    private let callNode: NodeCall?
 
-    /// - Parameter root: `/`, or a directory that stands for a machine that is not running.
-    package init(root: String) throws(CommandFailure) { self.root = try MachineRoot(root) }
+    /// - Parameters:
+    ///   - root: `/`, or a directory that stands for a machine that is not running.
+    ///   - callNode: nil only for `restore`.
+    package init(root: String, callNode: NodeCall? = nil) throws(CommandFailure) {
+        self.root = try MachineRoot(root)
+        self.callNode = callNode
+    }
 
     /// - Throws: `CommandFailure` if no file could be changed. All other failures are in the report.
     package func configure(_ request: Request) async throws -> SetupReport {
@@ -55,7 +66,8 @@ package struct ClientSetup: Sendable {
                 )
             }
             var run = SetupRun(
-                on: machine, isDryRun: request.isDryRun, restartsDocker: request.restartsDocker)
+                on: machine, isDryRun: request.isDryRun, restartsDocker: request.restartsDocker,
+                callNode: callNode)
             var report = try run.perform()
             if machine.clients.isEmpty {
                 notes.append(
@@ -94,7 +106,7 @@ package struct ClientSetup: Sendable {
             machine.dataDirectory = dataDirectory
             machine.mirror = try UpstreamURL(parsing: setup.mirror).origin
             let dockerd = root.stamp(of: DockerDaemon.pidFile)
-            var run = SetupRun(on: machine, isDryRun: false)
+            var run = SetupRun(on: machine, isDryRun: false, callNode: callNode)
             let earlier = report
             report = try run.perform()
             report.files = earlier.files + report.files

@@ -9,11 +9,23 @@ struct DaemonActions {
     private(set) var notes: [String] = []
     /// The restarts that are left to the user.
     private(set) var pending: [SetupResult.Entry] = []
+    /// The restarts that do not fail the command, because any user can start such a daemon.
+    private(set) var warnings: [SetupResult.Entry] = []
     /// The clients that cannot be checked before such a restart.
     private(set) var waiting: [MachineClient] = []
 
+    /// The daemons that go past the node although a test pull may succeed.
+    private(set) var gaps: [ClientGap] = []
+    private(set) var unchecked: [String] = []
+    private(set) var processes: [ProcessListing.Process] = []
+
+    /// Notes the daemons that are outdated in the machine's records. Blocks.
     init(_ plan: ClientPlan, _ changes: FileChanges, on machine: Machine, restartsDocker: Bool) {
         let changed = Set(changes.changes.map(\.client))
+        let hasOutdated = machine.records.outdatedDaemons != nil || machine.records.outdatedBuilder != nil
+        if machine.root.isLive, machine.task == .configure || !changed.isEmpty || hasOutdated {
+            addProcesses(changes, on: machine)
+        }
         if let docker = machine.docker, docker.isRunning {
             addDocker(docker, plan, changes, on: machine, restartsDocker: restartsDocker)
         }
@@ -27,16 +39,54 @@ struct DaemonActions {
                 PlannedCommand("reload CRI-O", .afterFiles, running: ["systemctl", "reload", "crio.service"]))
         }
         for client in [MachineClient.buildkit, .k3s, .rke2] where changed.contains(client) {
+            guard machine.task == .restore || !gaps.contains(where: { $0.client == client }) else { continue }
             notes.append("\(client.rawValue) reads its new settings when you restart it")
         }
+    }
+
+    private mutating func addProcesses(_ changes: FileChanges, on machine: Machine) {
+        let listing = ProcessListing(
+            names: OutdatedDaemons.clients.keys.sorted() + [DockerBuilder.stepProgram],
+            variables: VariableOverrides.names)
+        switch machine.users.run(listing, as: Account(name: "root", user: 0, group: 0, home: "/proc")) {
+        case .success(let found): processes = found
+        case .failure(let error): return unchecked.append("the running daemons, because \(error)")
+        }
+        let daemons = OutdatedDaemons(among: processes, changes, on: machine)
+        commands += daemons.commands
+        guard machine.task != .restore else {
+            notes += daemons.pending.map {
+                "restart \($0.problem.subject), which still has edgenode's settings"
+            }
+            return
+        }
+        gaps += daemons.gaps
+        warnings = daemons.pending
+    }
+
+    /// Returns whether dockerd's builder may keep pulling the repositories that it has used without the node.
+    private func isOutdated(_ builder: DockerBuilder, _ changes: FileChanges, on machine: Machine) -> Bool {
+        let stamp = machine.root.stamp(of: DockerDaemon.pidFile)
+        let hasNewHosts = changes.changes.contains {
+            $0.client == .docker && $0.path.hasSuffix("/hosts.toml")
+        }
+        let isOutdated = (hasNewHosts || machine.records.outdatedBuilder == stamp) && builder.remembersHosts
+        machine.records.outdatedBuilder = isOutdated ? stamp : nil
+        return isOutdated
     }
 
     private mutating func addDocker(
         _ docker: DockerDaemon, _ plan: ClientPlan, _ changes: FileChanges, on machine: Machine,
         restartsDocker: Bool
     ) {
-        let needsRestart = plan.needsDockerRestart && machine.task != .restore
-        let mayRestart = restartsDocker || docker.info?.survivesRestart == true
+        let builder = DockerBuilder(docker, among: processes, on: machine)
+        let hasOutdatedBuilder = isOutdated(builder, changes, on: machine)
+        if machine.task == .configure { gaps += builder.containerGaps }
+        if machine.task == .restore, hasOutdatedBuilder {
+            notes.append("restart dockerd, whose builder still has edgenode's settings")
+        }
+        let needsRestart = (plan.needsDockerRestart || hasOutdatedBuilder) && machine.task != .restore
+        let mayRestart = restartsDocker || docker.info?.survivesRestart == true && !builder.isBuilding
         if needsRestart, machine.task == .configure, machine.hasSystemd, mayRestart {
             commands.append(
                 PlannedCommand(

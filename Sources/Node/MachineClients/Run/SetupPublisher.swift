@@ -18,6 +18,7 @@ package struct SetupPublisher {
     private var published: SetupFacts?
     private var publishedAt = ContinuousClock.now
     private var reportedCount = 0
+    private var hadSuspects = false
     /// False once a poll has found that the clients are not configured.
     private var isConfigured = true
 
@@ -30,15 +31,16 @@ package struct SetupPublisher {
     /// - Parameters:
     ///   - changes: increases when the configuration has changed, which starts the next poll at once.
     ///   - rolloutRegistries: returns the registries of the active rollouts.
+    ///   - hasSuspects: returns whether pulls keep failing, so that the update should try the clients' own routes.
     package static func run(
         logger: Logger, changes: Watched<Int>, configuration: @Sendable () -> NodeConfiguration,
-        rolloutRegistries: @Sendable () -> Set<String>
+        rolloutRegistries: @Sendable () -> Set<String>, hasSuspects: @Sendable () -> Bool
     ) async {
         var publisher = SetupPublisher(dataDirectory: configuration().node.dataDirectory, logger: logger)
         let resultFile = "\(publisher.dataDirectory)/\(SetupResult.fileName)"
         await PeriodicTask.run {
             let seen = changes.value
-            do { try await publisher.poll(configuration(), rolloutRegistries) } catch {
+            do { try await publisher.poll(configuration(), rolloutRegistries, hasSuspects()) } catch {
                 logger.problems.set(Problem(.localClientsOutdated, ["reason": "\(error)"]), for: source)
             }
             if publisher.isConfigured {
@@ -62,7 +64,9 @@ package struct SetupPublisher {
         }
     }
 
-    private mutating func poll(_ configuration: NodeConfiguration, _ rolloutRegistries: () -> Set<String>)
+    private mutating func poll(
+        _ configuration: NodeConfiguration, _ rolloutRegistries: () -> Set<String>, _ hasSuspects: Bool
+    )
         async throws
     {
         let directory = dataDirectory
@@ -80,7 +84,9 @@ package struct SetupPublisher {
         // A daemon has restarted, and its pulls can now be checked.
         let hasRestarted = state.current.count < min(state.all, reportedCount)
         reportedCount = state.current.count
-        let isDue = state.all > 0 && ContinuousClock.now - publishedAt >= Self.retryInterval
+        let isRetry = (state.all > 0 || hasSuspects) && .now - publishedAt >= Self.retryInterval
+        let isDue = isRetry || hasSuspects && !hadSuspects
+        hadSuspects = hasSuspects
         if !configuration.lacksHeadOfficeNames {
             var facts = SetupFacts(configuration.clientFacts, of: configuration)
             let used = rolloutRegistries().intersection(facts.registries.map(\.text))

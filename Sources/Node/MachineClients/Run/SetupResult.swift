@@ -10,11 +10,17 @@ package struct SetupResult: Codable, Equatable, Sendable {
         /// A daemon's file. The problem ends when that no longer has the stamp.
         let until: String?
         let stamp: String?
+        /// The problem also ends with this process.
+        let process: pid_t?
 
-        init(_ problem: Problem, until: String? = nil, stamp: String? = nil) {
+        /// The node may not see other users' processes in `/proc`, but the error of a signal 0 shows whether one exists.
+        fileprivate var hasProcessEnded: Bool { process.map { kill($0, 0) != 0 && errno == ESRCH } ?? false }
+
+        init(_ problem: Problem, until: String? = nil, stamp: String? = nil, process: pid_t? = nil) {
             self.problem = problem
             self.until = until
             self.stamp = stamp
+            self.process = process
         }
     }
 
@@ -30,7 +36,7 @@ package struct SetupResult: Codable, Equatable, Sendable {
     /// Returns the problems that have not ended by themselves. Blocks.
     package func currentProblems() throws -> [Problem] {
         let root = try MachineRoot("/")
-        return entries.filter { $0.until.map(root.stamp) == $0.stamp }.map(\.problem)
+        return entries.filter { $0.until.map(root.stamp) == $0.stamp && !$0.hasProcessEnded }.map(\.problem)
     }
 
     /// Blocks.

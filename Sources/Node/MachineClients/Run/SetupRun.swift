@@ -7,11 +7,16 @@ import Support
 struct SetupRun {
     private let machine: Machine
     private let restartsDocker: Bool
+    private let callNode: ClientSetup.NodeCall?
     private var report: SetupReport
 
-    init(on machine: Machine, isDryRun: Bool, restartsDocker: Bool = false) {
+    init(
+        on machine: Machine, isDryRun: Bool, restartsDocker: Bool = false,
+        callNode: ClientSetup.NodeCall? = nil
+    ) {
         self.machine = machine
         self.restartsDocker = restartsDocker
+        self.callNode = callNode
         machine.isDryRun = isDryRun
         report = SetupReport(isDryRun: isDryRun)
     }
@@ -54,6 +59,7 @@ struct SetupRun {
         report.notes += actions.notes
         if !report.isDryRun { finish(plan, actions, saved: saved) }
         report.problems += actions.pending.map(\.problem)
+        report.userProblems += actions.warnings.map(\.problem)
         return report
     }
 
@@ -107,11 +113,13 @@ struct SetupRun {
             }
             return
         }
-        if machine.root.isLive { check(plan, waiting: actions.waiting) }
+        let bypasses = machine.root.isLive ? check(plan, actions) : []
+        defer { report.problems += bypasses }
         do {
             if machine.records != saved || report.changed { try machine.records.save(in: machine.root) }
             let entries =
                 (report.problems + report.userProblems).map { SetupResult.Entry($0) } + actions.pending
+                + actions.warnings
             try SetupResult(entries: entries).write(to: machine.dataDirectory)
         } catch {
             report.problems.append(Problem(.localClientsOutdated, ["reason": "\(error)"]))
@@ -131,7 +139,9 @@ struct SetupRun {
         return hasEntry ? checks.filter { !needsLookup($0) } : checks
     }
 
-    private mutating func check(_ plan: ClientPlan, waiting: [MachineClient]) {
+    /// - Returns: the problems that the node has noted itself, and ends itself.
+    private mutating func check(_ plan: ClientPlan, _ actions: DaemonActions) -> [Problem] {
+        let waiting = actions.waiting
         let due = machine.task == .configure ? machine.clients : machine.records.unverified
         var checks = plan.checks.filter { check in
             // ctr reads the files itself, whatever the running containerd has read.
@@ -144,15 +154,28 @@ struct SetupRun {
             usleep(250_000)
             machine.inspect()
         }
-        let result = FinalCheck(checks, on: machine)
-        report.checked = result.checked
-        report.unchecked = result.unchecked
+        let isConfiguring = machine.task == .configure
+        let sessions =
+            isConfiguring || !checks.isEmpty ? SessionCheck(on: machine, processes: actions.processes) : nil
+        let result = FinalCheck(
+            checks, gaps: actions.gaps + (sessions?.gaps ?? []), variables: sessions?.proxyVariables ?? [:],
+            on: machine)
+        let upstreams = result.isNodeSilent ? nil : callNode.map { UpstreamCheck(on: machine, call: $0) }
+        let working = result.successes.filter { success in
+            !result.gaps.contains { $0.client == success.client }
+                && upstreams?.bypassed.contains(success.source) != true
+        }
+        report.checked = working.map(\.text) + (upstreams?.checked ?? [])
+        report.unchecked = result.unchecked + result.gaps.map(\.text) + actions.unchecked
         for client in due where [.buildkit, .k3s, .rke2].contains(client) {
             report.unchecked.append("\(client.rawValue), because this command cannot pull through it")
         }
+        report.unchecked += (sessions?.unchecked ?? []) + (upstreams?.unchecked ?? [])
+        report.notes += upstreams?.notes ?? []
         report.problems += result.problems
         machine.records.unverified = MachineClient.allCases.filter {
             result.unverified.contains($0) || waiting.contains($0)
         }
+        return upstreams?.problems ?? []
     }
 }

@@ -2,7 +2,10 @@ import Support
 
 /// The entry point of the child processes that work on users' files.
 package enum UserJobs {
-    private static let all: [any UserJob.Type] = [HomeListing.self, UserPlanning.self, FileWriting.self]
+    private static let all: [any UserJob.Type] = [
+        HomeListing.self, UserPlanning.self, FileWriting.self, ProcessListing.self,
+        SessionCheck.UserProfiles.self,
+    ]
 
     /// Performs the job on standard input. Call it before any thread starts.
     package static func serve(_ name: String) throws {

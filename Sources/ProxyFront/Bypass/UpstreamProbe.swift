@@ -1,0 +1,136 @@
+import OCI
+import OCIClient
+import Routing
+import Support
+import Upstream
+
+/// Finds out whether the node reaches its upstreams, with one request to each that costs no quota. A parent is asked to
+/// do the same. The requests change neither the circuit breakers nor the metrics.
+package struct UpstreamProbe: Sendable {
+    package static let path = "/api/v1/upstreams"
+    package static let timeoutLimit = Duration.seconds(15)
+    static let sourceLimit = 300
+    /// A parent must answer this much sooner than its child, which also ends a loop of parents.
+    private static let hopTime = Duration.milliseconds(500)
+
+    let directory: RegistryDirectory
+    private let registries: RegistryClient
+    private let modules: UpstreamList
+    private let parents: [Upstream]
+    private let transport: any UpstreamTransport
+
+    package init(
+        directory: RegistryDirectory, registries: RegistryClient, modules: UpstreamList, parents: [Upstream],
+        transport: any UpstreamTransport
+    ) {
+        self.directory = directory
+        self.registries = registries
+        self.modules = modules
+        self.parents = parents
+        self.transport = transport
+    }
+
+    /// Returns the results by source. Sources that the node does not serve are left out.
+    package func reach(_ sources: [String], within timeout: Duration) async -> [String: UpstreamReach] {
+        var results: [String: UpstreamReach] = [:]
+        var candidates: [String: ArraySlice<Upstream>] = [:]
+        for source in sources.prefix(Self.sourceLimit) {
+            guard let upstreams = upstreams(of: source) else { continue }
+            if upstreams.isEmpty {
+                results[source] = UpstreamReach(source == UpstreamReach.modules ? .unused : .reached)
+            } else {
+                candidates[source] = upstreams[...]
+            }
+        }
+        let deadline = ContinuousClock.now + min(timeout, Self.timeoutLimit)
+        return results.merging(await reach(candidates, until: deadline)) { $1 }
+    }
+
+    /// Returns the upstreams that the node tries while each one before is down, and none for a hosted registry.
+    func upstreams(of source: String) -> [Upstream]? {
+        guard source != UpstreamReach.modules else {
+            let last = modules.entries.firstIndex { !$0.fallsBackOnAnyError } ?? modules.entries.count
+            return Array(modules.upstreams.prefix(last + 1))
+        }
+        guard let host = try? RegistryHost(source) else { return nil }
+        if directory.hosts.contains(host) {
+            return directory.upstreams.contains { $0.hosted != nil } ? [] : parents
+        }
+        let listed = directory.upstream(host)
+        guard listed?.hosted == nil else { return [] }
+        return registries.connection(to: listed?.host ?? host)?.endpoints.map(\.upstream)
+    }
+
+    private func reach(_ candidates: [String: ArraySlice<Upstream>], until deadline: ContinuousClock.Instant)
+        async -> [String: UpstreamReach]
+    {
+        await withTaskGroup(of: [String: UpstreamReach].self) { group in
+            let byUpstream = Dictionary(grouping: candidates.keys.sorted()) { candidates[$0]?.first }
+            for case (let upstream?, let sources) in byUpstream {
+                group.addTask {
+                    let first = await ask(upstream, about: sources, until: deadline)
+                    guard .now < deadline else { return first }
+                    let failed = candidates.filter { first[$0.key]?.state == .unreachable }
+                    let later = await reach(failed.mapValues { $0.dropFirst() }, until: deadline)
+                    return first.merging(later) { $1.state == .unreachable ? $0 : $1 }
+                }
+            }
+            return await group.reduce(into: [:]) { $0.merge($1) { $1 } }
+        }
+    }
+
+    private func ask(_ upstream: Upstream, about sources: [String], until deadline: ContinuousClock.Instant)
+        async -> [String: UpstreamReach]
+    {
+        let name = Upstream.displayName(upstream.name)
+        let answer = OneShot<Result<[String: UpstreamReach], UpstreamFailure>>()
+        // A lookup in the DNS cannot be cancelled, so the deadline must not wait for the request.
+        let request = Task {
+            do throws(UpstreamFailure) {
+                if !upstream.isParent { try await transport.probe(upstream) }
+                let told = upstream.isParent ? try await askParent(upstream, about: sources, deadline) : [:]
+                answer.fulfil(.success(told))
+            } catch {
+                answer.fulfil(.failure(error))
+            }
+        }
+        defer { request.cancel() }
+        var told: [String: UpstreamReach] = [:]
+        var others = UpstreamReach(.unreachable, reason: "\(name) does not answer")
+        switch try? await answer.value(until: deadline) {
+        case .success(let results) where upstream.isParent:
+            told = results.mapValues { result in
+                UpstreamReach(result.state, reason: result.reason.map { "\(name) says: \($0.prefix(400))" })
+            }
+            others = UpstreamReach(.unknown, reason: "\(name) does not tell this node")
+        case .success: others = UpstreamReach(.reached)
+        case .failure(.refused(let refusal)) where upstream.isParent && refusal.status < 500:
+            let cause = [401, 403].contains(refusal.status) ? "refuses to tell" : "runs an older release"
+            others = UpstreamReach(.unknown, reason: "\(name) \(cause)")
+        case .failure(let failure): others.reason = "\(failure)"
+        case nil: break
+        }
+        // A client node then fetches for itself, and says nothing about the way that it normally takes.
+        if upstream.base.origin == .site, others.state == .unreachable { others.state = .unknown }
+        let results = sources.map { source in
+            var result = told[source] ?? others
+            result.isThroughParent = upstream.isParent ? true : nil
+            return (source, result)
+        }
+        return Dictionary(results) { $1 }
+    }
+
+    private func askParent(_ parent: Upstream, about sources: [String], _ deadline: ContinuousClock.Instant)
+        async throws(UpstreamFailure) -> [String: UpstreamReach]
+    {
+        let milliseconds = Int((deadline - .now - Self.hopTime) / .milliseconds(1))
+        guard milliseconds > 0 else { return [:] }
+        let location = parent.base.appending(Self.path)
+        let query = "timeout=\(milliseconds)&sources=\(sources.joined(separator: ","))"
+        var request = UpstreamRequest(
+            UpstreamURL(origin: location.origin, path: location.path, query: query), limit: 256 << 10)
+        request.tls = parent.tls
+        let body = try await transport.get(request).body.whole()
+        return (try? JSONCoding.decode([String: UpstreamReach].self, from: body)) ?? [:]
+    }
+}
