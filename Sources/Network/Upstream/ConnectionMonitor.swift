@@ -62,6 +62,7 @@ final class ConnectionMonitor: ChannelDuplexHandler {
         switch unwrapInboundIn(data) {
         case .head(let head):
             hasResponseHead = true
+            request?.connection?.accept()
             if request?.isBackground == true, head.headers.contains(name: NodeHeaders.contentClass) {
                 isNode = true
             }
@@ -88,7 +89,14 @@ final class ConnectionMonitor: ChannelDuplexHandler {
         DeadConnectionDetector.setProbing(request?.isLongPoll != true, on: channel)
         if request?.isBackground != true { clampWindow(to: nil, on: channel) }
         resizeSocketBuffer(of: channel)
-        guard let request, let idleSince else { return }
+        guard let request else { return }
+        guard let idleSince else {
+            request.connection?.accept()
+            return
+        }
+        if let attempt = request.connection {
+            DeadConnectionDetector.acceptWhenAcknowledged(attempt, on: channel)
+        }
         request.isOnReusedConnection.store(true, ordering: .relaxed)
         if request.isRepeatable, request.isReadOnly {
             acknowledgmentTimer = DeadConnectionDetector.expectAcknowledgment(

@@ -48,6 +48,18 @@ package enum DeadConnectionDetector {
         }
     }
 
+    /// Accepts the attempt of a request on a pooled connection once the remote end shows that it is still there.
+    static func acceptWhenAcknowledged(_ attempt: ConnectionAttempt, on channel: any Channel) {
+        guard let before = TCPStatistics(of: channel) else { return attempt.accept() }
+        let interval = TimeAmount.milliseconds(100)
+        channel.eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { task in
+            guard attempt.isAccepted.current == nil, let current = TCPStatistics(of: channel) else {
+                return task.cancel()
+            }
+            if current.segmentsReceived != before.segmentsReceived { attempt.accept() }
+        }
+    }
+
     /// Closes a connection without waiting for the remote end, and discards its unsent data.
     static func abort(_ channel: any Channel) {
         _ = (channel as? any SocketOptionProvider)?.setSoLinger(linger(l_onoff: 1, l_linger: 0))

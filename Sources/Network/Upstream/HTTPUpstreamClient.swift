@@ -238,6 +238,8 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             connections.add(tracked)
             defer { connections.remove(tracked) }
             let isSlow = connections.isSlow(url.origin)
+            request.connection?.begin(
+                timeout: configuration.connectTimeout * (isSlow ? ConnectionPools.slowFactor : 1))
             do {
                 guard let way else {
                     return (

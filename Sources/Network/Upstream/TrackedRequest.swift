@@ -20,6 +20,7 @@ final class TrackedRequest: Sendable {
     let isReadOnly: Bool
     /// Whether the request was sent on a connection that had carried an earlier one.
     let isOnReusedConnection = Atomic(false)
+    let connection: ConnectionAttempt?
     private let flow: Flow?
 
     /// Whether no client waits for the response. This changes when a client joins a prefetch.
@@ -28,6 +29,7 @@ final class TrackedRequest: Sendable {
     /// Takes the priority from the current task.
     init(_ request: UpstreamRequest, to origin: UpstreamOrigin) {
         self.origin = origin
+        connection = request.connection
         tls = origin == request.redirectedFrom ?? request.url.origin ? request.tls : nil
         flow = Flow.current ?? (Flow.isPrefetch ? Flow(.brief) : nil)
         isLongPoll = request.longPoll != nil

@@ -54,6 +54,11 @@ public struct UpstreamErrorResponse: Sendable, Equatable {
     /// The words by which a node says that it cannot reach the upstream of a module.
     package static let outageNotice = "upstream unavailable"
 
+    /// Whether a node reports that it cannot connect to the upstream of a module. It has already waited for that.
+    package var reportsOutage: Bool {
+        isSecondHand && status == 503 && body.starts(with: Self.outageNotice.utf8)
+    }
+
     /// Whether a node of a client node's site has denied the request by a rule, so that no other source may be used.
     package var isDenialBySite: Bool {
         guard upstream == UpstreamOrigin.site.authority, status == 403 else { return false }

@@ -111,7 +111,7 @@ extension UpstreamPool {
     private func probe(_ upstream: Upstream) async -> Bool {
         let start = ContinuousClock.now
         let result = OneShot<Bool>()
-        let request = Task { result.fulfil((try? await transport.probe(upstream)) != nil) }
+        let request = Task { result.fulfil((try? await sendProbe(to: upstream)) != nil) }
         defer { request.cancel() }
         guard let isUp = try? await result.value(within: Self.probeLimit) else { return false }
         if isUp {

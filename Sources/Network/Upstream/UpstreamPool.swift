@@ -66,6 +66,7 @@ public final class UpstreamPool: Sendable {
     package let retryPolicy: UpstreamRetryPolicy
     package let preloaded = PreloadedResponses()
     let responses = ResponseTracker()
+    let connectivity = ConnectivityTracker()
     private let configuration: CircuitBreaker.Configuration
     private let metrics: UpstreamMetricsFamily
     private let bandwidth: BandwidthLimiter
@@ -162,9 +163,23 @@ public final class UpstreamPool: Sendable {
             request.tls = upstream.tls
             return try await transport.get(request)
         }
+        if request.failsFast { return try await getFailingFast(request, from: upstream) }
+        return try await send(request, to: upstream)
+    }
+
+    /// - Parameter skipsBreaker: whether to send the request even while the circuit breaker is open.
+    func send(_ request: UpstreamRequest, to upstream: Upstream, skipsBreaker: Bool = false)
+        async throws(UpstreamFailure) -> UpstreamResponse
+    {
         let asked = ContinuousClock.now
         let slot = request.mayBeLong ? try await slots.acquire(at: request.url.origin) : nil
-        try await admit(to: upstream, until: request.restDeadline.map { $0 + (.now - asked) })
+        entries.withLock { entries in
+            guard entries[upstream] == nil else { return }
+            entries[upstream] = Entry(upstream: upstream, breaker: CircuitBreaker(configuration))
+        }
+        if !skipsBreaker {
+            try await admit(to: upstream, until: request.restDeadline.map { $0 + (.now - asked) })
+        }
         let measured = metrics[upstream.name]
         measured.requests.add()
         var request = request
@@ -186,7 +201,7 @@ public final class UpstreamPool: Sendable {
         // An upload takes as long as its body needs.
         let measuredSince: ContinuousClock.Instant? = if case .change = request.method { nil } else { start }
         do {
-            let answer = try await transport.get(request)
+            let answer = try await transmit(request, since: start)
             measured.latency.observe(ContinuousClock.now - start)
             // A server that the upstream redirected to earlier may respond while the upstream itself is down.
             if request.url.origin == upstream.base.origin { answered(upstream, since: measuredSince) }
@@ -201,6 +216,15 @@ public final class UpstreamPool: Sendable {
             refusal.isOfParent = true
             refusal.authenticated = refusal.isPublic.map { !$0 } ?? refusal.authenticated
             throw .refused(refusal)
+        }
+    }
+
+    private func transmit(_ request: UpstreamRequest, since start: ContinuousClock.Instant)
+        async throws(UpstreamFailure) -> UpstreamResponse
+    {
+        guard let attempt = request.connection else { return try await transport.get(request) }
+        return try await connectivity.track(attempt, to: request.url.origin, since: start) {
+            () throws(UpstreamFailure) in try await transport.get(request)
         }
     }
 
@@ -245,12 +269,9 @@ public final class UpstreamPool: Sendable {
     ) async throws(UpstreamFailure) {
         while true {
             let (admission, probe) = entries.withLock { entries in
-                var entry =
-                    entries[upstream] ?? Entry(upstream: upstream, breaker: CircuitBreaker(configuration))
-                let admission = entry.breaker.admit(now: .now)
-                if admission == .probe { entry.probe = startProbe(of: upstream) }
-                entries[upstream] = entry
-                return (admission, entry.probe)
+                let admission = entries[upstream]?.breaker.admit(now: .now) ?? .pass
+                if admission == .probe { entries[upstream]?.probe = startProbe(of: upstream) }
+                return (admission, entries[upstream]?.probe)
             }
             // The transport of a client node fails at once during an outage, and notices its end sooner.
             if upstream.base.origin == .site { return }
@@ -291,7 +312,7 @@ public final class UpstreamPool: Sendable {
     private func startProbe(of upstream: Upstream) -> Task<Bool, Never> {
         Task {
             var failure: UpstreamFailure?
-            do throws(UpstreamFailure) { try await transport.probe(upstream) } catch { failure = error }
+            do throws(UpstreamFailure) { try await sendProbe(to: upstream) } catch { failure = error }
             let (before, now) = entries.withLock { entries in
                 let before = entries[upstream]?.breaker.isBackingOff ?? false
                 entries[upstream]?.breaker.probed(isAlive: failure == nil, now: .now)
@@ -325,10 +346,13 @@ public final class UpstreamPool: Sendable {
     /// - Parameter start: when the request was sent, if its duration is a measure of the link.
     func answered(_ upstream: Upstream, since start: ContinuousClock.Instant? = nil) {
         responses.update(upstream) { $0.answered(after: start.map { .now - $0 }, now: .now) }
-        entries.withLock { entries in
-            entries[upstream]?.breaker.answered(now: .now)
+        connectivity.update(upstream.base.origin) { $0.connected(now: .now) }
+        let wasBackingOff = entries.withLock { entries in
+            defer { entries[upstream]?.breaker.answered(now: .now) }
             entries[upstream]?.lastFailure = nil
+            return entries[upstream]?.breaker.isBackingOff ?? false
         }
+        if wasBackingOff { logger.notice("\(Upstream.displayName(upstream.name)) is reachable again") }
         metrics[upstream.name].healthy.set(1)
     }
 

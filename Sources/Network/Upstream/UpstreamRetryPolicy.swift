@@ -44,6 +44,7 @@ package struct Retries: Sendable {
         switch failure {
         // The site's node has already retried, and the transport has tried the other nodes.
         case .refused where failure.isOfSite, .unreachable where failure.isOfSite: return nil
+        case .refused(let refusal) where refusal.reportsOutage: return nil
         case .refused(let refusal) where [429, 502, 503, 504].contains(refusal.status):
             let asked = refusal.retryPause(now: HTTPDate(seconds: Int64(time(nil)))) ?? .zero
             guard asked <= retryPolicy.longestPause, let pause = pauses.popFirst() else { return nil }

@@ -77,6 +77,10 @@ public struct UpstreamRequest: Sendable {
     /// How long a request with no alternative source waits for an open circuit breaker. If nil, it fails
     /// immediately.
     public var restDeadline: ContinuousClock.Instant?
+    /// Whether the client has another source, and so should not wait for an upstream that accepts no connections.
+    package var failsFast = false
+    /// Learns when the server of `url` has accepted a connection.
+    var connection: ConnectionAttempt?
     /// The stream that throttles the response, or nil if it is not throttled.
     package var bandwidth: ThrottledStream?
 
@@ -188,10 +192,16 @@ extension UpstreamTransport {
     /// does a lack of response while other responses from the upstream are arriving.
     /// - Throws: The failure if the upstream is down.
     public func probe(_ upstream: Upstream) async throws(UpstreamFailure) {
+        try await probe(upstream, reportingTo: nil)
+    }
+
+    func probe(_ upstream: Upstream, reportingTo connection: ConnectionAttempt?) async throws(UpstreamFailure)
+    {
         let location = upstream.probe.isEmpty ? upstream.base : upstream.base.appending(upstream.probe)
         var request = UpstreamRequest(location, limit: Int64(UpstreamErrorResponse.bodyLimit))
         request.tls = upstream.tls
         request.isProbe = true
+        request.connection = connection
         do throws(UpstreamFailure) { try await get(request).body.cancel() } catch {
             switch error {
             case .refused(let refusal) where !(502...504).contains(refusal.status): return

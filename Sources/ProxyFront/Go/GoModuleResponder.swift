@@ -28,6 +28,7 @@ public final class GoModuleResponder: Responder {
     private let logger: Logger
     private let review: VisibilityReview
     private let names: NamePuller
+    private let nextSource: NextSource
     let zips: ModuleZips
     let readAhead: ModuleReadAhead
     let deltas: ZipDeltaEndpoint?
@@ -95,6 +96,8 @@ public final class GoModuleResponder: Responder {
                 missForAtLeast: configuration.missForAtLeast ?? configuration.missFor,
                 missesAtMost: configuration.missesAtMost), coordinator: coordinator, logger: logger)
         sources.followNeighbors()
+        pool.checkTogether(configuration.upstreams.upstreams)
+        nextSource = NextSource(sources: sources, databases: sumDatabases)
         readAhead = ModuleReadAhead(sources: sources)
         zips = ModuleZips(
             sources: sources,
@@ -168,7 +171,7 @@ public final class GoModuleResponder: Responder {
         if case .sumDB(let name, let asked) = parsed {
             guard let sumDatabases else { return .now(.text(.notFound, "not found")) }
             guard let module = parsed.module else {
-                return sumDatabases.respond(to: asked, of: name, request)
+                return nextSource.respond(to: asked, of: name, request)
                     .asked(by: request, at: sources.pool.localHop, or: GoResponses.loop)
             }
             return admitting(request, to: module) { [parsed] general in
@@ -180,7 +183,7 @@ public final class GoModuleResponder: Responder {
                 guard admission.includes(access) else {
                     return .now(self.refusedPrivate(module, module.text, request, admission).response)
                 }
-                let answer = sumDatabases.respond(to: asked, of: name, request)
+                let answer = self.nextSource.respond(to: asked, of: name, request)
                 guard case .later(let make) = answer else { return answer.given(to: admission, as: access) }
                 let later = Answer.later {
                     let response = await make()
@@ -294,6 +297,13 @@ public final class GoModuleResponder: Responder {
     }
 
     func response(
+        _ found: Found, _ resource: GoResource, _ request: Request, _ admission: Admission
+    ) async -> Response {
+        let response = await standardResponse(found, resource, request, admission)
+        return await nextSource.adapted(response, to: request, for: resource)
+    }
+
+    private func standardResponse(
         _ found: Found, _ resource: GoResource, _ request: Request, _ admission: Admission
     ) async -> Response {
         switch found {

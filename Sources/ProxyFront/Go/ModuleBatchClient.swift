@@ -64,6 +64,7 @@ final class ModuleBatchClient: Sendable {
         let target = ModuleBatch.target(for: resources, isCachedOnly: isCachedOnly)
         var request = UpstreamRequest(parent.base.appending(target), limit: Int64(ModuleBatch.sizeLimit))
         request.timeout = sources.responseTimeout
+        request.failsFast = true
         // The batch can name private modules, which a redirect must not reveal.
         request.keptFrom = sources.upstreams.forPrivate.keptFrom.subtracting([parent.base.origin])
         guard let (metadata, bytes) = try? await sources.pool.whole(request, from: parent) else { return nil }

@@ -33,6 +33,7 @@ extension ModuleSources {
             if demand != .requested, readAheadLimit.isSuspended { throw .cancelled }
             var request = UpstreamRequest(upstream.base.appending(resource.path), limit: limit)
             request.keptFrom = asked.keptFrom
+            request.failsFast = true
             (request.timeout, request.restDeadline) = (responseTimeout, deadline)
             if demand == .guessed { request.ownHeaders["Disable-Module-Fetch"] = "true" }
             let answer: BufferedResponse

@@ -90,7 +90,10 @@ struct RequestedFile: NamedResource {
 
     /// Throws during a known outage, unless a probe shows that it has ended.
     private func failIfDown() async throws(UpstreamFailure) {
-        guard isUnreachable, !upstreams.list.entries.isEmpty,
+        // The request itself is the faster probe of an upstream that accepts no connections.
+        guard isUnreachable,
+            !sources.authoritativeUpstreams(about: resource.module).allSatisfy(
+                sources.pool.refusesConnections),
             await !sources.responds(about: resource.module, within: sources.pool.retryPolicy.outage)
         else { return }
         let cause = sources.pool.health.first { $0.upstream == upstream }?.lastFailure

@@ -66,6 +66,13 @@ package enum GoResponses {
 
     // MARK: failures
 
+    private static let outageError = "destination_unavailable"
+
+    /// Whether a response says that this node, or its parent, cannot connect to the upstream.
+    package static func isOutage(_ response: Response) -> Bool {
+        response.headers[NodeHeaders.proxyStatus]?.hasSuffix(outageError) ?? false
+    }
+
     /// Returns the response for a failure. Upstream's 404 and 410 and its error bodies are relayed verbatim.
     /// Other upstream failures get a status that stops the go command instead of sending it to its next
     /// source.
@@ -82,7 +89,7 @@ package enum GoResponses {
         case .upstream(.unreachable), .upstream(.backingOff), .upstream(.unable), .unvouched:
             problem(
                 503, "\(UpstreamErrorResponse.outageNotice): \(failure)", ["Retry-After": "5"],
-                proxyError: "destination_unavailable")
+                proxyError: outageError)
         case .upstream: problem(502, "bad gateway: \(failure)", proxyError: "http_protocol_error")
         case .holdersBusy: problem(503, "unavailable: \(failure)", ["Retry-After": "5"])
         case .bytesDiffer: problem(502, "bad gateway: \(failure)")
@@ -142,8 +149,10 @@ package enum GoResponses {
         headers.add("Cache-Control", refusal.isNotFound ? "public, max-age=60" : "no-store")
         if let wait = refusal.retryAfter { headers.add("Retry-After", wait) }
         if refusal.status >= 500 {
+            let error = refusal.reportsOutage ? "; error=\(outageError)" : ""
             headers.add(
-                NodeHeaders.proxyStatus, "\(NodeHeaders.proxyName); received-status=\(refusal.status)")
+                NodeHeaders.proxyStatus, "\(NodeHeaders.proxyName); received-status=\(refusal.status)\(error)"
+            )
         }
         if isKept { mark(&headers, Staleness(age: .zero, outage: refusal.upstream)) }
         return Response(status: Status(refusal.status), headers: headers, body: .array(refusal.body))

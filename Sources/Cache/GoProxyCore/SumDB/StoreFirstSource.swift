@@ -38,6 +38,7 @@ struct StoreFirstSource: SumDBSource {
         }
         var request = UpstreamRequest(upstream.base.appending(path), limit: limit)
         request.timeout = responseTimeout
+        request.failsFast = true
         request.restDeadline = relays.isEmpty ? pool.restDeadline : nil
         do throws(UpstreamFailure) {
             return try await pool.withRetries { [request] () throws(UpstreamFailure) in
@@ -57,7 +58,9 @@ struct StoreFirstSource: SumDBSource {
         let locations = parents.map { Fallback($0, onAnyFailure: true) }
         return try await locations.firstSuccess { parent throws(UpstreamFailure) in
             let location = parent.base.appending("sumdb/\(name)").appending(path)
-            return try await pool.whole(UpstreamRequest(location, limit: limit), from: parent)
+            var request = UpstreamRequest(location, limit: limit)
+            request.failsFast = true
+            return try await pool.whole(request, from: parent)
         }.0
     }
 

@@ -44,6 +44,8 @@ package final class SumDB: Sendable {
             name: configuration.name, upstream: configuration.upstream, parents: configuration.parents,
             responseTimeout: configuration.responseTimeout, relays: SumDBProxies(configuration.relays),
             pool: pool, sumStore: sumStore, peers: coordinator.peers)
+        let isAskedDirectly = configuration.parents.allSatisfy { $0.base.origin == .site }
+        pool.checkTogether(configuration.parents + (isAskedDirectly ? [configuration.upstream] : []))
         client = SumDBClient(
             verifier: configuration.verifier, head: try await sumStore.newestHead(configuration.verifier),
             source: source)

@@ -19,7 +19,9 @@ final class SumDBProxies: Sendable {
     {
         guard let relay = await first(pool) else { return nil }
         var request = UpstreamRequest(relay.base.appending(path), limit: limit)
-        (request.timeout, request.restDeadline) = (timeout, pool.restDeadline)
+        request.timeout = timeout
+        request.restDeadline = pool.restDeadline
+        request.failsFast = true
         do throws(UpstreamFailure) {
             return try await pool.withRetries { [request] () throws(UpstreamFailure) in
                 try await pool.whole(request, from: relay)
@@ -34,7 +36,8 @@ final class SumDBProxies: Sendable {
     private func first(_ pool: UpstreamPool) async -> Upstream? {
         if let known = serving.withLock({ $0 }) { return known }
         for upstream in upstreams {
-            let request = UpstreamRequest(upstream.base.appending("supported"), limit: 64 << 10)
+            var request = UpstreamRequest(upstream.base.appending("supported"), limit: 64 << 10)
+            request.failsFast = true
             guard (try? await pool.whole(request, from: upstream)) != nil else { continue }
             serving.withLock { $0 = upstream }
             return upstream

@@ -68,6 +68,31 @@ public final class SumDBs: SumAuthority {
         databases.contains { $0.configuration.name == name && $0.sumStore.isPrivate }
     }
 
+    /// Returns why go would get no record from this node, or nil if it may get one.
+    /// - Parameter module: the version that go is about to look up, if that is known.
+    package func outage(of name: String, forLookupOf module: ModuleIdentity?) async -> GoProxyError? {
+        guard let database = databases.first(where: { $0.configuration.name == name }) else { return nil }
+        let failure: SumDBFailure
+        if let module, self.database(for: module.path) === database {
+            guard case .failure(let reason) = await database.lookup(module) else { return nil }
+            failure = reason
+        } else {
+            // A node without a tree head has no records, but its peers may.
+            guard database.source.peers == nil, case .failure(let reason) = await database.latest() else {
+                return nil
+            }
+            failure = reason
+        }
+        let error = Self.error(failure)
+        return GoResponses.isOutage(error.response) ? error : nil
+    }
+
+    /// Whether this is sum.golang.org at its own address, which go asks if no proxy offers it.
+    package func isDefault(_ name: String) -> Bool {
+        name == "sum.golang.org"
+            && databases.contains { $0.configuration.name == name && $0.configuration.upstream.name == name }
+    }
+
     public func respond(to asked: SumDBRequest, of name: String, _ request: Request) -> Answer {
         guard let database = databases.first(where: { $0.configuration.name == name }) else {
             return .now(Self.unknown(name))

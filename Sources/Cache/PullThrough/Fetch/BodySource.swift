@@ -79,7 +79,7 @@ extension BodySource {
     }
 }
 
-/// A body source that is a resource on an upstream.
+/// A body source that is a module zip on an upstream.
 package struct UpstreamSource: BodySource {
     let upstream: Upstream
     /// The percent-encoded path, relative to the upstream's base URL.
@@ -119,6 +119,7 @@ package struct UpstreamSource: BodySource {
         var request = UpstreamRequest(
             UpstreamURL(origin: url.origin, path: url.path, query: query), limit: limit)
         request.keptFrom = keptFrom
+        request.failsFast = offset == 0 && end == nil
         if offset > 0 || end != nil {
             request.span = .init(start: offset, end: end)
             request.ifRange = validator

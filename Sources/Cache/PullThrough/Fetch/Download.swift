@@ -127,7 +127,7 @@ package final class Download: Sendable {
         body.asksNodes = coordinator.peers != nil && request.peers != nil
         body.asksNodesLast = !prefersNodes
         body.isForNobody = request.isRefresh
-        body.isOfPull = request.expected == nil || request.size != nil
+        body.isOfPull = request.expected != nil && request.size != nil
         state = Mutex(State(plan: PullPlan(body, policy: coordinator.policy)))
     }
 

@@ -81,6 +81,7 @@ extension UpstreamFailure {
         // The clients of a client node fall back to the upstream sooner than a retry succeeds.
         case .refused where isOfSite: false
         // A node that forwards an error has already retried.
+        case .refused(let refusal) where refusal.reportsOutage: false
         case .refused(let refusal): refusal.status >= 500 && !refusal.isSecondHand || requestedTimeout != nil
         case .cutShort: true
         default: false

@@ -9,8 +9,8 @@ import Upstream
 ///   confirm that itself.
 /// - The next source is tried when the list permits it: after "not found", or after any failure (`Fallback`).
 /// - If a reader has received bytes and would be aborted, unreachable sources are retried for minutes. A
-///   reader without bytes gets an error quickly, unless it is in the middle of a pull and no source responds
-///   at all, which may be a WAN outage. A body that is not digest-named is waited for only if the same bytes
+///   reader without bytes gets an error quickly, unless it is in the middle of an image pull and no source
+///   responds at all, which may be a WAN outage. A body that is not digest-named is waited for only if the same bytes
 ///   can be requested again.
 /// - Failures are bounded by progress, not by time: too many failures without enough new bytes end the
 ///   transfer.
@@ -53,7 +53,8 @@ package struct SourcePlan: Sendable {
     /// For each source, whether the next source may be tried after any failure.
     private let fallsBack: [Bool]
     private let isDigestNamed: Bool
-    /// Whether the client that waits for the first byte is in the middle of a pull.
+    /// Whether the client that waits for the first byte is in the middle of an image pull, which has no other
+    /// source for the layer.
     private let isOfPull: Bool
     private let policy: TransferPolicy
 

@@ -2,6 +2,7 @@ import GoModule
 import HTTPFront
 import NIOCore
 import Support
+import Upstream
 
 /// Passes the requests of one connection of go to the node, and redirects those for public modules that the node fails to
 /// answer (Sources/Node/client-nodes.md).
@@ -67,8 +68,15 @@ struct ModuleRelay {
         return request.map { ($0, parsed.keepAlive) }
     }
 
+    /// Returns the head with the field that makes the node report an outage as an error.
+    private static func marked(_ head: [UInt8]) -> [UInt8] {
+        guard let lineEnd = head.firstIndex(of: UInt8(ascii: "\n")) else { return head }
+        return head[...lineEnd] + Array("\(NodeHeaders.relay): 1\r\n".utf8) + head[(lineEnd + 1)...]
+    }
+
     /// - Returns: whether the connection can take another request.
     private mutating func answer(_ request: GoRequest, _ head: [UInt8]) -> Bool {
+        let head = Self.marked(head)
         let probe =
             request.mayBeProbe ? request.module.map { ModuleSearches.Probe(user: user, path: $0.text) } : nil
         if let probe { searches.begin(probe) }
