@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Glibc
 import HTTPFront
 import NodeConfig
 import Support
@@ -16,6 +17,9 @@ struct DockerPort: Sendable {
 
     private static let timeout = Duration.seconds(30)
     private static let established = "HTTP/1.1 200 Connection established\r\n\r\n"
+    /// A proxy's error reaches containerd and BuildKit only as text. These are the only words after which they try plain
+    /// HTTP, and they do so only for a registry that is insecure at that moment.
+    private static let plainHTTPHint = " (treated like a TLS handshake timeout)"
 
     private let node: LocalNode
     private let secret: String
@@ -56,8 +60,16 @@ struct DockerPort: Sendable {
             }
         } catch {
             let proxy = proxy(for: target).map { "the proxy \($0.origin.hostAndPort)" }
-            refuse("502 Cannot connect to \(proxy ?? target.hostAndPort): \(error)")
+            let hint = Self.permitsPlainHTTP(after: error, at: target) ? Self.plainHTTPHint : ""
+            refuse("502 Cannot connect to \(proxy ?? target.hostAndPort): \(error)\(hint)")
         }
+    }
+
+    /// Whether dockerd would try port 80 of an insecure registry after this failure of its own connection.
+    private static func permitsPlainHTTP(after failure: StreamSocket.Failure, at target: UpstreamOrigin)
+        -> Bool
+    {
+        target.port == 443 && [.timeout, .system(ETIMEDOUT), .system(ECONNREFUSED)].contains(failure)
     }
 
     /// Returns the server that a CONNECT request names.

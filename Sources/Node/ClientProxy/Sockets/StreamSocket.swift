@@ -52,18 +52,19 @@ struct StreamSocket: Sendable {
         return nil
     }
 
-    /// Returns the connection to the first address that accepts one.
+    /// Returns the connection to the first address that accepts one. A refusal outranks the other failures, because it
+    /// comes from the server, while they may only show that one address family leads nowhere.
     static func connect(to addresses: [SocketAddress], until deadline: Deadline) throws(Failure)
         -> StreamSocket
     {
-        var untried = addresses[...]
+        var untried = interleaved(addresses)[...]
         var attempts: [StreamSocket] = []
         var failure = Failure.noAddress
         while !untried.isEmpty || !attempts.isEmpty {
             guard ContinuousClock.now < deadline else { throw .timeout }
             if let address = untried.popFirst() {
                 do { attempts.append(try beginConnecting(to: address)) } catch {
-                    failure = error
+                    if failure != .system(ECONNREFUSED) { failure = error }
                     continue
                 }
             }
@@ -73,10 +74,18 @@ struct StreamSocket: Sendable {
                 let attempt = attempts.remove(at: index)
                 let code = attempt.takeError()
                 if code == 0 { return attempt }
-                failure = .system(code)
+                if failure != .system(ECONNREFUSED) { failure = .system(code) }
             }
         }
         throw failure
+    }
+
+    /// Alternates the address families, beginning with that of the first address (RFC 8305, section 4).
+    private static func interleaved(_ addresses: [SocketAddress]) -> [SocketAddress] {
+        let preferred = addresses.filter { $0.protocol == addresses.first?.protocol }
+        let others = addresses.filter { $0.protocol != addresses.first?.protocol }
+        let pairs = min(preferred.count, others.count)
+        return zip(preferred, others).flatMap { [$0, $1] } + preferred[pairs...] + others[pairs...]
     }
 
     /// Calls poll(2).
