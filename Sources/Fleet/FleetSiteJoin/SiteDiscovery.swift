@@ -1,7 +1,6 @@
 import FleetModel
 import Gossip
 import NodeConfig
-import Support
 
 /// Finds the nodes of a client node's site on the LAN (Sources/Node/client-nodes.md, "Finding the site's nodes").
 enum SiteDiscovery {
@@ -18,12 +17,11 @@ enum SiteDiscovery {
             !known.isEmpty && known.allSatisfy { SiteNodeConnection.origin(of: $0)?.isLoopback == true }
         guard !isLocal else { return [] }
         let ports = Set([standardPort, port.flatMap { UInt16(exactly: $0) } ?? standardPort])
-        let found = try? await tags.concurrentMap(atOnce: tags.count) { tag in
-            await DiscoveryQuery.findMembers(tag: tag.bytes, ports: ports.sorted(), within: timeout) {
-                !NetworkInterfaces.isForGuests($0)
-            }
+        let found = await DiscoveryQuery.findMembers(
+            tags: tags.map(\.bytes), ports: ports.sorted(), within: timeout
+        ) {
+            !NetworkInterfaces.isForGuests($0)
         }
-        var seen: Set<String> = []
-        return (found ?? []).joined().map(\.description).filter { seen.insert($0).inserted }
+        return found.map(\.description)
     }
 }

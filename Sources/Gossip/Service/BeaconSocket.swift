@@ -36,23 +36,39 @@ struct BeaconSocket: Sendable {
         }
     }
 
-    /// Sends a datagram from each address to each port.
+    /// Sends datagrams from each address to each port.
+    ///
+    /// A stateful firewall does not relate an answer to a broadcast, so the sockets use those ports too, which the
+    /// operator has opened. If one is taken, any port does.
     /// - Returns: the sockets on which `inbox` receives the answers. The caller closes them.
-    func ask(_ datagram: [UInt8], at ports: [UInt16], loop: any EventLoop, inbox: Inbox) async
+    func ask(_ datagrams: [[UInt8]], at ports: [UInt16], loop: any EventLoop, inbox: Inbox) async
         -> [DatagramSocket]
     {
         var sockets: [DatagramSocket] = []
         for source in sources(preferring: []) {
-            guard let local = try? SocketAddress(ipAddress: source.endpoint.host, port: 0),
-                let socket = try? await DatagramSocket.bind(
-                    to: local, options: [SO_BROADCAST], loop: loop, inbox: inbox)
-            else { continue }
-            sockets.append(socket)
-            for destination in ports.compactMap({ Self.destination(of: source, port: $0) }) {
-                _ = socket.send(datagram, to: destination)
+            for port in ports {
+                guard let destination = Self.destination(of: source, port: port),
+                    let socket = await Self.bind(source, preferring: port, loop: loop, inbox: inbox)
+                else { continue }
+                sockets.append(socket)
+                for datagram in datagrams { _ = socket.send(datagram, to: destination) }
             }
         }
         return sockets
+    }
+
+    private static func bind(_ source: Source, preferring port: UInt16, loop: any EventLoop, inbox: Inbox)
+        async
+        -> DatagramSocket?
+    {
+        for port in [Int(port), 0] {
+            guard let local = try? SocketAddress(ipAddress: source.endpoint.host, port: port),
+                let socket = try? await DatagramSocket.bind(
+                    to: local, options: [SO_BROADCAST], loop: loop, inbox: inbox)
+            else { continue }
+            return socket
+        }
+        return nil
     }
 
     private func sources(preferring advertised: [Endpoint]) -> [Source] {

@@ -6,20 +6,20 @@ extension DiscoveryQuery {
     /// How long the other members may take after the first one has answered.
     private static let grace = Duration.milliseconds(30)
 
-    /// Broadcasts a query on the machine's LANs.
+    /// Broadcasts a query for each tag on the machine's LANs.
     /// - Parameter ports: the members' cluster ports.
     /// - Returns: the client listeners of the members that have answered in time.
     package static func findMembers(
-        tag: [UInt8], ports: [UInt16], within timeout: Duration,
+        tags: [[UInt8]], ports: [UInt16], within timeout: Duration,
         usesInterface: @escaping @Sendable (String) -> Bool
     ) async -> [Endpoint] {
         guard let everywhere = Endpoint(host: "::", port: 1) else { return [] }
-        let query = DiscoveryQuery(tag: tag, nonce: Blake2b.random(nonceByteCount))
+        let queries = tags.map { DiscoveryQuery(tag: $0, nonce: Blake2b.random(nonceByteCount)) }
         let found = Watched<[Endpoint]>([])
         let inbox = Inbox()
         inbox.receiver.withLock {
             $0 = Inbox.Receiver { datagram, source in
-                guard let port = query.port(inAnswer: datagram),
+                guard let port = queries.compactMap({ $0.port(inAnswer: datagram) }).first,
                     let listener = Endpoint(address: source.address, port: port)
                 else { return }
                 found.update { list in
@@ -28,7 +28,7 @@ extension DiscoveryQuery {
             }
         }
         let sockets = await BeaconSocket(bound: everywhere, usesInterface: usesInterface).ask(
-            query.bytes, at: ports, loop: MultiThreadedEventLoopGroup.singleton.next(), inbox: inbox)
+            queries.map(\.bytes), at: ports, loop: MultiThreadedEventLoopGroup.singleton.next(), inbox: inbox)
         if !sockets.isEmpty, (try? await found.wait(within: timeout) { !$0.isEmpty })?.isEmpty == false {
             try? await Task.sleep(for: grace)
         }
