@@ -144,11 +144,15 @@ struct ClusterInviteCommand: AsyncParsableCommand {
             throw CommandFailure(.usage, "--count must be between 1 and 1000")
         }
         try location.checkUsesInvitations()
-        let settings = location.configuration.cluster
-        guard let own = try Self.seed(address) ?? ClusterAddresses(settings).own().first?.description else {
+        // The node need not be running.
+        let report = try? await PeersCommand.report(of: location.configuration)
+        let own =
+            try Self.seed(address).map { [$0] }
+            ?? ClusterAddresses(location.configuration.cluster).forToken(report)
+        guard !own.isEmpty else {
             throw CommandFailure(.usage, "cannot determine this machine's address; specify --address")
         }
-        let seeds = [ClusterSeed(address: own, node: location.admission.key.id)]
+        let seeds = own.map { ClusterSeed(address: $0, node: location.admission.key.id) }
         let roles = try ClusterCommandContext.roles(role).union(untrusted ? .untrustedInZone : [])
         guard !roles.isSuperset(of: [.untrustedInZone, .resolver]) else {
             throw CommandFailure(.usage, "--untrusted and --role resolver exclude each other")

@@ -201,8 +201,8 @@ struct ClusterInitCommand: AsyncParsableCommand {
 
     /// This node, and the neighbors through which a new node finds the cluster while this one is off.
     private func seeds(_ location: ClusterCommandContext, _ report: ClusterSummary?) -> [ClusterSeed] {
-        let own = ClusterAddresses(location.configuration.cluster).own().prefix(1).map {
-            ClusterSeed(address: "\($0)", node: location.admission.key.id)
+        let own = ClusterAddresses(location.configuration.cluster).forToken(report).map {
+            ClusterSeed(address: $0, node: location.admission.key.id)
         }
         let others = (report?.neighbors ?? []).filter { $0.state == "alive" }.compactMap { peer in
             (try? NodeID(parsing: peer.node)).map { ClusterSeed(address: peer.address, node: $0) }

@@ -58,8 +58,10 @@ package struct NodeAdmission: Codable, Sendable {
         port = configuration.node.listen.first?.port ?? ListenAddress.standard.port
         registryHosts = configuration.registryHosts
         settings = try TextFile(settingsFile).text
+        let own = ClusterAddresses(configuration.cluster)
+        let listed = own.forToken(nil)
         let addresses =
-            ClusterAddresses(configuration.cluster).own().map(\.description)
+            listed + own.own().map(\.description).filter { !listed.contains($0) }
             + ownNames.prefix(1).map { "\($0):\(configuration.cluster.listen.port)" }
         clusterToken = try ClusterEnrollment(folder: cluster, key: key).invite(
             seeds: addresses.map { ClusterSeed(address: $0, node: key.id) },

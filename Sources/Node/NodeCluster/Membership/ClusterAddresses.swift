@@ -3,15 +3,25 @@ import Logging
 import NIOCore
 import NIOPosix
 import NodeConfig
+import PeerExchange
 import Support
 import Upstream
 
 /// The currently known addresses of this node and its seeds. They change over time: interfaces get addresses
 /// late or get new ones, and host names resolve only once a DNS server responds.
 package struct ClusterAddresses: Sendable {
+    /// A member that this node reaches.
+    private struct Member {
+        let endpoint: Endpoint
+        let isOfZone: Bool
+    }
+
+    /// The number of routes that one check looks up.
+    private static let routeLimit = 16
     /// The interval between checks.
     private static let pause = Duration.seconds(10)
-    /// The interval between checks while no interface has an address or no member is reachable.
+    /// The interval between checks while no interface has an address, no member is reachable, or the first member
+    /// is yet to show which interface leads to it.
     private static let shortPause = Duration.seconds(1)
 
     private let settings: ClusterSettings
@@ -34,11 +44,63 @@ package struct ClusterAddresses: Sendable {
     /// Returns the IPv4 and IPv6 endpoints at which peers reach this node. The result is empty while the node
     /// listens on no interface address other than loopback.
     /// - Parameters:
-    ///   - told: the endpoints already advertised. Each is kept for as long as an interface has its address.
+    ///   - told: the endpoints already advertised. Each is kept for as long as an interface has its address,
+    ///     unless the seeds show that the cluster uses another one.
     ///   - interfaces: the machine's addresses, in interface order.
     package func own(told: [Endpoint] = [], among interfaces: [String] = NetworkInterfaces.addresses)
         -> [Endpoint]
     {
+        own(told: told, among: interfaces, inUse: inUse(among: interfaces, by: []))
+    }
+
+    /// Returns the addresses that a token lists for this node. While neither a seed nor a member shows which of
+    /// several interfaces leads to the others, it lists them all.
+    /// - Parameter report: that of the running node.
+    package func forToken(_ report: ClusterSummary?) -> [String] {
+        let interfaces = NetworkInterfaces.addresses
+        let met = (report?.peers ?? []).filter { $0.state == "alive" }.compactMap { peer in
+            Endpoint(parsing: peer.address).map { Member(endpoint: $0, isOfZone: peer.zone == report?.zone) }
+        }
+        let inUse = inUse(among: interfaces, by: met)
+        let told = [report.flatMap { Endpoint(parsing: $0.address) }].compactMap(\.self)
+        let own = own(told: told, among: interfaces, inUse: inUse)
+        guard let first = own.first(where: { inUse.contains($0.address) }) ?? own.first else { return [] }
+        let others = inUse.contains(first.address) ? [] : choices(among: interfaces)
+        return ([first] + others.filter { $0 != first && $0.address.count == first.address.count })
+            .map(\.description)
+    }
+
+    /// The endpoints among which `own` chooses. It is empty if the settings name the address.
+    private func choices(among interfaces: [String]) -> [Endpoint] {
+        guard settings.advertise == nil, ["0.0.0.0", "::"].contains(settings.listen.host) else { return [] }
+        return NetworkInterfaces.outward(interfaces).compactMap { Endpoint(host: $0, port: port) }
+    }
+
+    /// Returns this machine's addresses that the cluster uses: its own among the seeds, or else those that lead to the
+    /// members, or else those on the seeds' networks. A route to another zone does not count, because it may be a VPN
+    /// that the node's clients and neighbors do not use.
+    private func inUse(among interfaces: [String], by members: [Member]) -> [[UInt8]] {
+        let own = choices(among: interfaces).map(\.address)
+        func sources(toward endpoints: [Endpoint]) -> [[UInt8]] {
+            // Machines behind a hypervisor's NAT all have the same address.
+            endpoints.filter { !own.contains($0.address) }.prefix(Self.routeLimit).compactMap(\.sourceAddress)
+                .filter(own.contains)
+        }
+        let configured = settings.seeds.compactMap { Endpoint(parsing: "\($0)") }
+        let listed = (configured + known.filter { $0.node == nil }.map(\.endpoint)).map(\.address)
+            .filter(own.contains)
+        guard listed.isEmpty, !own.isEmpty else { return listed }
+        let near =
+            members.filter(\.isOfZone)
+            + members.filter { !$0.isOfZone }.prefix(Self.routeLimit)
+            .filter { NetworkInterfaces.isNeighbor($0.endpoint.host) }
+        let routed = sources(toward: near.map(\.endpoint))
+        guard routed.isEmpty else { return routed }
+        let seeds = (configured + known.map(\.endpoint)).prefix(Self.routeLimit)
+        return sources(toward: seeds.filter { NetworkInterfaces.isNeighbor($0.host) })
+    }
+
+    private func own(told: [Endpoint], among interfaces: [String], inUse: [[UInt8]]) -> [Endpoint] {
         // Both addresses are numeric at this point.
         if let given = settings.advertise {
             return [Endpoint(host: given.host, port: UInt16(clamping: given.port))].compactMap(\.self)
@@ -49,10 +111,11 @@ package struct ClusterAddresses: Sendable {
         case "::": families = [4, 16]
         default: return [Endpoint(host: settings.host, port: port)].compactMap(\.self)
         }
-        let outward = NetworkInterfaces.outward(interfaces).compactMap { Endpoint(host: $0, port: port) }
         return families.compactMap { size in
-            let family = outward.filter { $0.address.count == size }
-            return family.first(where: told.contains) ?? family.first
+            let family = choices(among: interfaces).filter { $0.address.count == size }
+            let used = family.filter { inUse.contains($0.address) }
+            let candidates = used.isEmpty ? family : used
+            return candidates.first(where: told.contains) ?? candidates.first
         }
     }
 
@@ -96,9 +159,21 @@ package struct ClusterAddresses: Sendable {
                 own: gossip.certifiedRecord.record.endpoints,
                 seeds: seeds.value.elementsEqual(initial, by: ==) ? known : []
             ))
+        // The addresses that the members have confirmed. They stay, so that nodes with two common networks do not
+        // follow each other from one to the other.
+        let confirmed = Watched<[[UInt8]]>([])
         @Sendable func tell() {
+            let interfaces = NetworkInterfaces.addresses
+            var inUse = confirmed.value.filter(choices(among: interfaces).map(\.address).contains)
+            let met = gossip.members.filter { $0.state == .alive }.map {
+                Member(endpoint: $0.endpoint, isOfZone: $0.zone == gossip.credentials.zone)
+            }
+            if inUse.isEmpty {
+                inUse = self.inUse(among: interfaces, by: met)
+                confirmed.update { $0 = met.isEmpty ? [] : inUse }
+            }
             told.update { told in
-                let own = own(told: told.own)
+                let own = own(told: told.own, among: interfaces, inUse: inUse)
                 let now = (own: own.isEmpty ? told.own : own, seeds: known)
                 guard now != told else { return }
                 if now.own != told.own {
@@ -116,7 +191,9 @@ package struct ClusterAddresses: Sendable {
             tell()
             let members = gossip.members
             let isCutOff = !members.isEmpty && !members.contains { $0.state == .alive }
-            await wait(isCutOff || own().isEmpty ? Self.shortPause : Self.pause, orForChangeOf: current)
+            let hasChoice = choices(among: NetworkInterfaces.addresses).count { $0.address.count == 4 } > 1
+            let isUnsettled = isCutOff || members.isEmpty && hasChoice || own().isEmpty
+            await wait(isUnsettled ? Self.shortPause : Self.pause, orForChangeOf: current)
         }
         await resolving
     }
