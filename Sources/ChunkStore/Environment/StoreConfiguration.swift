@@ -9,6 +9,8 @@ public struct StoreConfiguration: Sendable {
     public var lowWater: Double
     /// Bytes that the store leaves free on the file system, regardless of `capacity`.
     public var reservedFree: Int64
+    /// Bytes that the store leaves free if that is at most half of the space that other data leaves.
+    package var preferredFree: Int64 = 0
     /// The size in bytes up to which the store may use `reservedFree`.
     package var guaranteedSize: Int64 = 0
     /// The free bytes below which the store evicts unpinned content even within `guaranteedSize`.
@@ -61,6 +63,7 @@ public struct StoreConfiguration: Sendable {
     /// Copies the capacity and retention settings from `other`.
     mutating func applyLimits(of other: StoreConfiguration) {
         (capacity, reservedFree) = (other.capacity, other.reservedFree)
+        preferredFree = other.preferredFree
         (guaranteedSize, minimumFree) = (other.guaranteedSize, other.minimumFree)
         (highWater, lowWater) = (other.highWater, other.lowWater)
         (deduplicateAfter, maxUnused, kept) = (other.deduplicateAfter, other.maxUnused, other.kept)

@@ -6,6 +6,8 @@ package struct Watermarks: Sendable, Equatable {
     package var low: Double
     /// Bytes of the file system that are left free.
     package var reservedFree: Int64
+    /// Bytes that are left free if that is at most half of the space that other data leaves.
+    package var preferredFree: Int64 = 0
     /// The size up to which the store may use the reserve.
     package var guaranteedSize: Int64 = 0
     /// The part of the reserve that the store never grows into, and restores by evicting.
@@ -26,13 +28,14 @@ package struct Watermarks: Sendable, Equatable {
         self.init(
             capacity: configuration.capacity, high: configuration.highWater, low: configuration.lowWater,
             reservedFree: configuration.reservedFree)
+        preferredFree = configuration.preferredFree
         (guaranteedSize, minimumFree) = (configuration.guaranteedSize, configuration.minimumFree)
     }
 
     /// The size that the disk allows the store, regardless of the capacity. It is negative if other programs use the
     /// reserve and there is no guarantee.
     package func diskLimit(used: Int64, free: Int64) -> Int64 {
-        let limit = used + free - reservedFree
+        let limit = used + free - max(reservedFree, min(preferredFree, (used + free) / 2))
         guard guaranteedSize > 0 else { return limit }
         return max(0, limit, min(guaranteedSize, used + free - minimumFree))
     }

@@ -92,7 +92,7 @@ enum StoreAccess {
         defer { auditFile?.close() }
         let store: ChunkStore
         do {
-            store = try await ChunkStore.open(configuration.storeConfiguration, logger: logger)
+            store = try await configuration.openStore(logger: logger)
         } catch {
             if case StoreError.inUse = error { throw folder.unreachableNode }
             throw CommandFailure(opening: folder, error)

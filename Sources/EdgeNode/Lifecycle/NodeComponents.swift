@@ -80,8 +80,8 @@ final class NodeComponents: Sendable {
             identity: BucketIdentity.load(configuration, from: folder), logger: output.logger("bucket"),
             version: Version.text)
         // Opening the store waits for the disk, so the other components are created concurrently.
-        let opening = Task { [settings = configuration.storeConfiguration, logger = output.logger("store")] in
-            let store = try await ChunkStore.open(settings, logger: logger, progress: progress)
+        let opening = Task { [logger = output.logger("store")] in
+            let store = try await configuration.openStore(logger: logger, progress: progress)
             do {
                 try await StateFile.onThread { StoreHandover(configuration) }.perform(
                     in: store, logger: logger)

@@ -16,6 +16,22 @@ package struct StoreSettings: Sendable, Equatable {
     /// In bytes per second; 0 disables the background scrub.
     package var scrubRate: Int64 = 2 << 20
 
+    private var namesDefaultReserve = Provenance(isExplicit: false)
+
+    /// Whether no setting decides how much of the disk the store takes.
+    package var hasDefaultLimits: Bool {
+        let standard = Self()
+        return capacity == standard.capacity && reservedFree == standard.reservedFree
+            && guaranteedSize == standard.guaranteedSize && !namesDefaultReserve.isExplicit
+    }
+
+    /// Whether a value was written down. Configurations with the same values are equal either way.
+    private struct Provenance: Equatable {
+        let isExplicit: Bool
+
+        static func == (_: Self, _: Self) -> Bool { true }
+    }
+
     /// Removes references that match `pattern` and have not been requested for `age`.
     package struct AgeLimit: Sendable, Equatable {
         package var pattern: String
@@ -47,6 +63,8 @@ extension StoreSettings: KeyedSection {
     init(_ section: SectionReader) {
         self.init()
         read(section)
+        namesDefaultReserve = Provenance(
+            isExplicit: section.has("reserved_free") && reservedFree == Self().reservedFree)
         if lowWater >= highWater {
             section.refuse("low_water", "must be below store.high_water, which is \(highWater)")
         }

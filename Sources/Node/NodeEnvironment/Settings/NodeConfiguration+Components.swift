@@ -7,6 +7,7 @@ import GoModule
 import GoProxyCore
 import Gossip
 import HTTPFront
+import Logging
 import NodeConfig
 import ProxyFront
 import Replication
@@ -26,6 +27,23 @@ extension NodeConfiguration {
     private static let refusalsUnused = ChunkStore.AgeLimit(
         pattern: "missing/*", age: .seconds(365 * 86_400), names: 100_000)
 
+    /// It keeps the disk below the usual alerts and the kubelet's eviction threshold.
+    private static let sharedDiskReserve = DiskAllowance.share(0.2)
+
+    /// Opens the store, and creates it if there is none.
+    package func openStore(logger: Logger, progress: @escaping @Sendable (String) -> Void = { _ in })
+        async throws
+        -> ChunkStore
+    {
+        let settings = try await StateFile.onThread {
+            do { try DataDirectory(node.dataDirectory).markNewStore() } catch {
+                logger.warning("the store will leave only store.reserved_free of the disk free: \(error)")
+            }
+            return storeConfiguration
+        }
+        return try await ChunkStore.open(settings, logger: logger, progress: progress)
+    }
+
     package var storeConfiguration: ChunkStore.Configuration {
         var configuration = ChunkStore.Configuration(
             directory: DataDirectory(node.dataDirectory).store, capacity: store.capacity,
@@ -34,6 +52,9 @@ extension NodeConfiguration {
             smallObjectLimit: Int(store.smallObjectLimit), deduplicateAfter: store.deduplicateAfter,
             maxUnused: store.maxUnused.map { ChunkStore.AgeLimit(pattern: $0.pattern, age: $0.age) }
                 + [Self.refusalsUnused])
+        if store.hasDefaultLimits, DataDirectory(node.dataDirectory).storeSharesDisk {
+            configuration.preferredFree = Self.sharedDiskReserve.bytes(at: node.dataDirectory)
+        }
         configuration.guaranteedSize = store.guaranteedSize.bytes(at: node.dataDirectory)
         configuration.minimumFree = store.minimumFree.bytes(at: node.dataDirectory)
         configuration.kept = RegistryServerSettings.pushPatterns

@@ -13,6 +13,8 @@ package struct DataDirectory: Sendable {
     package init(_ path: String) { self.path = path }
 
     package var store: String { path + "/store" }
+    /// The empty file that marks a store which a release after 0.6.0 has created.
+    package var sharedDiskMarker: String { path + "/store-shares-disk" }
     /// The identity to which the store's private content belongs.
     package var storeOwner: String { path + "/store-owner.json" }
     package var key: String { path + "/node.key" }
@@ -52,6 +54,15 @@ package struct DataDirectory: Sendable {
     package var runFile: String { path + "/run.json" }
     /// The empty file with which a command asks the running node to restart. The node deletes it.
     package var restartRequest: String { path + "/restart-request" }
+
+    /// Whether the store leaves more of the disk free by default, which one of release 0.6.0 or earlier does not. Blocks.
+    package var storeSharesDisk: Bool { access(sharedDiskMarker, F_OK) == 0 }
+
+    /// Marks the store as new unless it exists. Call it before the store is opened. Blocks.
+    package func markNewStore() throws(AtomicFile.Failure) {
+        guard access(store, F_OK) != 0, errno == ENOENT else { return }
+        try StateFile(sharedDiskMarker).write([])
+    }
 
     /// Returns the path of the audit file, or nil if none is configured.
     package func auditFile(_ settings: AuditSettings) -> String? {
