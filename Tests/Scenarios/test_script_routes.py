@@ -24,7 +24,7 @@ class Routes(Scenario):
     shell, path = "/bin/sh", "/usr/bin:/bin"
 
     def setUp(self):
-        self.edge = self.node()
+        self.edge = self.node('[[registry.upstream]]\nname = "docker.io"\n[[registry.upstream]]\nname = "quay.io"\n')
 
     def prepare(self, files):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
