@@ -52,11 +52,11 @@ class Internet(Registry):
 
     port = 443
 
-    def __init__(self, case, network, modules):
-        """`modules` maps MODULE@VERSION to its files, with the versions in ascending order."""
+    def __init__(self, case, network, modules, registries=()):
+        """`modules` maps MODULE@VERSION to its files, with the versions in ascending order. `registries` are further names."""
         host = Host(case, network)
         self.address, self.files = host.address, {}
-        self.names = dict.fromkeys((HUB, PROXY, NAME), self.address)
+        self.names = dict.fromkeys((HUB, PROXY, NAME, *registries), self.address)
         self.sums = ChecksumDatabase([self.add_module(name, files) for name, files in modules.items()])
         case.addCleanup(self.sums.close)
         folder = Path(case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))

@@ -93,7 +93,12 @@ package final class BypassMonitor: Sendable {
     /// Notes the response to a request that the node could not answer from its store.
     func note(_ response: Response, to request: Request) {
         if response.isUnavailable, let pull = pull(of: request) {
-            let cause = String(ContentFailure.message(in: response.errorBytes).prefix(500))
+            let message = ContentFailure.message(in: response.errorBytes)
+            // The cause holds for all of the source's content.
+            let start =
+                message.firstRange(of: " cannot be served: ")
+                ?? message.firstRange(of: " is not cached, and ")
+            let cause = String(message[(start?.upperBound ?? message.startIndex)...].prefix(500))
             let isRefusal = RedirectPolicy.isCause(ofMessage: cause)
             ledger.update {
                 $0.noteFailure(

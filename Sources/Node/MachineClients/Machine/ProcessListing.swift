@@ -12,7 +12,7 @@ struct ProcessListing: UserJob {
         let name: String
         /// Tells the process from a later one with the same ID.
         let identity: String
-        /// The service of which this is the main process, for `systemctl`.
+        /// The service of a process whose parent is systemd.
         let unit: String?
         /// Whether the service belongs to the user's own systemd.
         let isUserUnit: Bool
@@ -59,10 +59,7 @@ struct ProcessListing: UserJob {
         let isChildOfSystemd = Self.text("comm", of: parent) == "systemd\n"
         let isNamed = names.contains(name)
         guard isNamed || isChildOfSystemd else { return nil }
-        let groups = Self.text("cgroup", of: id).split(separator: "\n")
-        let group = groups.first { $0.contains(":name=systemd:") } ?? groups.first { $0.hasPrefix("0::") }
-        let service = group?.split(separator: "/").last { $0.hasSuffix(".service") || $0.hasSuffix(".scope") }
-        let unit = isChildOfSystemd && service?.hasSuffix(".service") == true ? service.map(String.init) : nil
+        let unit = isChildOfSystemd ? Self.service(of: id) : nil
         var values: [String: String] = [:]
         for entry in Self.text("environ", of: id).split(separator: "\0") {
             let parts = entry.split(separator: "=", maxSplits: 1).map { String($0.prefix(Self.textLimit)) }
@@ -76,6 +73,17 @@ struct ProcessListing: UserJob {
         return Process(
             id: id, parent: parent, user: status.st_uid, name: name, identity: identity, unit: unit,
             isUserUnit: parent != 1, arguments: words.map(String.init), variables: values)
+    }
+
+    /// systemd uses the unified hierarchy of control groups, or on older machines one of its own.
+    private static func service(of id: pid_t) -> String? {
+        let groups = text("cgroup", of: id).split(separator: "\n").reversed().filter {
+            $0.hasPrefix("0::") || $0.contains(":name=systemd:")
+        }
+        let units = groups.compactMap { group in
+            group.split(separator: "/").last { $0.hasSuffix(".service") || $0.hasSuffix(".scope") }
+        }
+        return units.first.flatMap { $0.hasSuffix(".service") ? String($0) : nil }
     }
 
     /// The fields of `stat` after the name, which may contain spaces (proc_pid_stat(5)).

@@ -43,9 +43,10 @@ struct ShellProfiles {
             (try? machine.files(in: directory, suffix: suffix)) ?? []
         }
         let directories = ["/usr/lib", "/etc"] + (home.map { [$0 + "/.config"] } ?? [])
-        for path in ["/etc/environment"] + directories.flatMap({ files($0 + "/environment.d", ".conf") }) {
-            addEnvironmentFile(path)
-        }
+        // systemd has a link to the first file among the others.
+        var seen: Set<String> = []
+        let paths = ["/etc/environment"] + directories.flatMap { files($0 + "/environment.d", ".conf") }
+        for path in paths where seen.insert(machine.root.locate(path)).inserted { addEnvironmentFile(path) }
         let own = home.map { home in Self.userScripts.map { "\(home)/\($0)" } } ?? []
         for path in ["/etc/profile"] + files("/etc/profile.d", ".sh") + Self.systemScripts + own {
             addScript(path)

@@ -39,7 +39,7 @@ struct OutdatedDaemons {
                     PlannedCommand("reload \(name)", .afterFiles) { try Self.reload(process, on: $0) })
                 continue
             }
-            let reason = "it has not read its new settings; \(Self.restart(of: process))"
+            let reason = "it has not read its new settings; \(Self.restart(of: process, on: machine))"
             gaps.append(ClientGap(client: client, text: "\(name), because \(reason)"))
             pending.append(
                 .init(Problem(.localDaemonOutdated, subject: name, ["reason": reason]), process: process.id))
@@ -67,10 +67,13 @@ struct OutdatedDaemons {
         return process.user == 0 ? program : "\(program) of the user \(user)"
     }
 
-    private static func restart(of process: ProcessListing.Process) -> String {
-        guard let unit = process.unit.map({ ShellText.argument(SettingsError.printable($0)) }) else {
-            return "restart the process \(process.id)"
-        }
+    private static func restart(of process: ProcessListing.Process, on machine: Machine) -> String {
+        // systemd also becomes the parent of a process that another service, such as cron, has left behind.
+        let query = ["systemctl", "show", "--value", "--property=MainPID", "--"]
+        guard let name = process.unit,
+            process.isUserUnit || (try? machine.run(query + [name])) == "\(process.id)\n"
+        else { return "restart the process \(process.id)" }
+        let unit = ShellText.argument(SettingsError.printable(name))
         return process.isUserUnit
             ? "as that user, run: systemctl --user restart \(unit)" : "run: sudo systemctl restart \(unit)"
     }
