@@ -23,7 +23,8 @@ struct UserPlansTests {
              "notes": ["a\\u001b[2J\\nchecked: \(String(repeating: "x", count: 5000))"], "hasRootlessDocker": true}
             """
         let job = UserPlanning(
-            goal: .go(nil, skeleton: nil), records: [:], facts: SetupFacts(), mirrorPort: 4898,
+            goal: .go(nil, skeleton: nil), records: [:], facts: SetupFacts(), routes: RouteDecision(),
+            mirrorPort: 4898,
             isDryRun: false)
         var users = UserPlans()
         users.accept(try JSONCoding.decode(UserPlanning.Reply.self, from: text.utf8), to: job, from: ann)

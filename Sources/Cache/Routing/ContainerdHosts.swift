@@ -13,6 +13,20 @@ package struct ContainerdHosts: Sendable, Equatable {
         package var caFiles: [String] = []
 
         package init() {}
+
+        /// Returns the registry with these mirrors, this server and these CAs.
+        package func applied(to registry: RegistryUpstream) -> RegistryUpstream {
+            var upstream = registry
+            // Like containerd, replace Docker Hub's name with its API host.
+            let replacement = server.flatMap { $0.origin.host == RegistryHost.dockerHub.text ? nil : [$0] }
+            let servers = replacement ?? registry.endpoints
+            upstream.endpoints = mirrors + servers.filter { !mirrors.contains($0) }
+            upstream.mirrors = Set(
+                upstream.endpoints.dropLast().filter { $0.origin.authority != registry.host.text })
+            upstream.apiRoots = apiRoots
+            upstream.caFiles = caFiles
+            return upstream
+        }
     }
 
     package var entries: [RegistryHost: Entry] = [:]
@@ -27,16 +41,7 @@ package struct ContainerdHosts: Sendable, Equatable {
 
     /// Returns the registry with containerd's mirrors, server and CAs.
     package func applied(to registry: RegistryUpstream) -> RegistryUpstream {
-        let entry = entries[registry.host] ?? defaultEntry
-        var upstream = registry
-        // Like containerd, replace Docker Hub's name with its API host.
-        let server = entry.server.flatMap { $0.origin.host == RegistryHost.dockerHub.text ? nil : [$0] }
-        let servers = server ?? registry.endpoints
-        upstream.endpoints = entry.mirrors + servers.filter { !entry.mirrors.contains($0) }
-        upstream.mirrors = Set(
-            upstream.endpoints.dropLast().filter { $0.origin.authority != registry.host.text })
-        (upstream.apiRoots, upstream.caFiles) = (entry.apiRoots, entry.caFiles)
-        return upstream
+        (entries[registry.host] ?? defaultEntry).applied(to: registry)
     }
 
     /// Returns the direct route to an unlisted registry, or nil if its name is local to a machine or a link.

@@ -41,6 +41,8 @@ public struct RegistryUpstream: Sendable, Equatable {
     public var caFiles: [String] = []
     public var clientCertificateFile: String?
     public var clientKeyFile: String?
+    /// Further trusted CAs, as PEM.
+    package var authorities = ""
 
     /// The clients that may push through this node, which authenticates on their behalf; nil disables pushes.
     public var push: [AccessRule.Audience]?

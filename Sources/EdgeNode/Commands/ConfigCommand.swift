@@ -126,6 +126,7 @@ struct ConfigCommand: ParsableCommand {
             if let saved = parsed.configuration.savedProxy {
                 saved.lines(under: parsed.configuration.upstream).forEach(Terminal.show)
             }
+            parsed.configuration.machineRouteLines.forEach(Terminal.show)
         }
     }
 

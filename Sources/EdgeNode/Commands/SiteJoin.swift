@@ -113,6 +113,8 @@ struct SiteJoin {
     private func chooseProxy(for token: SiteToken, in configuration: inout NodeConfiguration) throws
         -> SavedProxy?
     {
+        // A member does not follow its machine's route, so the join must work without it.
+        configuration.follow(nil)
         let environment = ProcessInfo.processInfo.environment
         let saved = configuration.enrollment?.proxy
         let isSameSite = configuration.siteProfile.map { token.isTagged(siteID: $0.site.id) } ?? false

@@ -285,6 +285,12 @@ final class ConfigurationReloader: Sendable {
                 files.withLock { $0.markChanged([directory]) }
             }
         }
+        // So may `edgenode clients configure`, which starts the node.
+        let started = parts.configuration
+        let route = try? await NodeSecrets.threads.get().run { started.withLocalRoutes().machineRoute }
+        if route != started.machineRoute {
+            files.withLock { $0.markChanged([MachineRoute.path(in: started.node.dataDirectory)]) }
+        }
         var changed = (try? await NodeSecrets.threads.get().run { self.changedFiles() }) ?? []
         while !Task.isCancelled {
             if !changed.isEmpty {
@@ -318,7 +324,7 @@ final class ConfigurationReloader: Sendable {
                 let configuration = self.parts.configuration
                 if isSecret {
                     let current = try await NodeSecrets.threads.get().run {
-                        configuration.withContainerdHosts()
+                        configuration.withLocalRoutes()
                     }
                     return try await self.apply(current)
                 }

@@ -412,6 +412,8 @@ final class NodeComponents: Sendable {
         persistent.deltas.configure(configuration.deltaSettings)
         persistent.coordinator.meter.configure(isMetered: configuration.bandwidth.isMetered)
         previous.retire(last.clients)
+        await CachedSources.follow(
+            configuration, in: persistent.store, logger: persistent.output.logger("store"))
         await health.configure(configuration)
         // The report that follows a reload may leave before the node has its certificate for client nodes.
         await persistent.clientAuthority.refresh()

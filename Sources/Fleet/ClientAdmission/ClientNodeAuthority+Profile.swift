@@ -75,6 +75,11 @@ extension ClientNodeAuthority {
         profile.sumDatabasePatterns = Dictionary(
             databases.map { ($0.name, $0.patterns.patterns.map(\.text)) }
         ) { first, _ in first }
+        var sources = configuration.configuredSources
+        sources.registries = sources.registries.filter { name, servers in
+            servers != [name] && setup.registries.contains { $0.name == name }
+        }
+        profile.sources = sources == ContentSources() ? nil : sources
         profile.isEnrolledSite = standing.isEnrolled
         profile.signers = Set((configuration.fleet.trustedKeys + standing.signers).map(\.description))
             .sorted()

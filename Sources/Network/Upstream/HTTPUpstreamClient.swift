@@ -33,6 +33,8 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         public var rereadProxies: @Sendable () async -> [OutboundProxy]? = { nil }
         /// PEM files with CAs that are trusted in addition to the system's.
         public var certificateAuthorities: [String] = []
+        /// More of these CAs, as PEM.
+        package var authorityText = ""
         /// Deliberately higher than ever needed, because a request that gets no connection within
         /// `connectTimeout` counts as a connection failure. Large downloads queue earlier, in
         /// `DownloadSlots`.
@@ -79,7 +81,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         if let server = configuration.pinnedServer {
             tls = server.tls
         } else {
-            tls = try Self.tls(configuration.certificateAuthorities)
+            tls = try Self.tls(configuration.certificateAuthorities, text: configuration.authorityText)
         }
         var client = HTTPClient.Configuration.base(
             tls: tls, connectionsPerHost: configuration.connectionsPerHost,
@@ -110,7 +112,9 @@ public final class HTTPUpstreamClient: UpstreamTransport {
     }
 
     /// Returns a TLS configuration that trusts the CAs in the PEM files in addition to the system's.
-    package static func tls(_ files: [String]) throws(UpstreamClientError) -> TLSConfiguration {
+    package static func tls(_ files: [String], text: String = "") throws(UpstreamClientError)
+        -> TLSConfiguration
+    {
         // The client script adds a site's CA to the system's, and that CA can certify the head office's name.
         func isTrusted(_ authority: NIOSSLCertificate) -> Bool {
             (try? authority.toDERBytes())?.contains(Array("site.edgenode.invalid".utf8)) != true
@@ -122,7 +126,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         system.additionalTrustRoots = system.additionalTrustRoots.map { roots in
             if case .certificates(let all) = roots { .certificates(all.filter(isTrusted)) } else { roots }
         }
-        return try UpstreamTLS(caFiles: files).extending(system, showsCertificate: false)
+        return try UpstreamTLS(caFiles: files, authorities: text).extending(system, showsCertificate: false)
     }
 
     /// Closes every connection.

@@ -2,7 +2,7 @@ import NIOSSL
 import Support
 
 /// Additional trusted CAs and an optional client certificate for an upstream. Values created from the same
-/// file paths are equal.
+/// file paths and texts are equal.
 public struct UpstreamTLS: Sendable, Hashable {
     private let files: [String?]
     private let authorities: [NIOSSLCertificate]
@@ -12,14 +12,16 @@ public struct UpstreamTLS: Sendable, Hashable {
     /// Reads the files. This blocks, so call it during startup.
     /// - Parameters:
     ///   - caFiles: PEM files with CAs that are trusted in addition to the system's.
+    ///   - authorities: More of these CAs, as PEM. Text that does not parse adds none.
     ///   - clientCertificateFile: A PEM file with the node's certificate, followed by its chain.
     ///   - clientKeyFile: A PEM file with the private key, or nil if the key is in the certificate file.
     /// - Throws: `UpstreamClientError` naming the file that cannot be used.
     public init(
-        caFiles: [String], clientCertificateFile: String? = nil, clientKeyFile: String? = nil
+        caFiles: [String], authorities pem: String = "", clientCertificateFile: String? = nil,
+        clientKeyFile: String? = nil
     ) throws(UpstreamClientError) {
-        files = [clientCertificateFile, clientKeyFile] + caFiles
-        var authorities: [NIOSSLCertificate] = []
+        files = [clientCertificateFile, clientKeyFile, pem] + caFiles
+        var authorities = pem.isEmpty ? [] : (try? NIOSSLCertificate.fromPEMBytes(Array(pem.utf8))) ?? []
         for file in caFiles { authorities += try Self.certificates(in: file) }
         self.authorities = authorities.map(\.asTrustAnchor)
         guard let clientCertificateFile else {

@@ -17,6 +17,8 @@ public struct SumDBConfiguration: Sendable {
     public var parents: [Upstream] = []
     /// The fallbacks used while `upstream` is unreachable: `<module proxy>/sumdb/<name>`.
     public var relays: [Upstream] = []
+    /// Whether the relays are asked before `upstream`, as go does.
+    public var prefersRelays = false
     /// How long to wait for a response to begin; nil for the default upstream timeout.
     public var responseTimeout: Duration?
 

@@ -103,6 +103,7 @@ struct ConfigurationSource: Sendable {
                     "upstream.no_proxy for other upstreams than the head office", .withoutOwnSources)
             }
         }
+        if !takesAllKeys { configuration.readMachineRoute() }
         configuration.source = source
         configuration.distributed = applied
         reader.reportUnknown()

@@ -46,30 +46,22 @@ struct ContainerdHostsReader {
             addCAs(names.filter { $0.hasSuffix(".crt") }, in: directory, to: &entry)
             return entry
         }
-        let mirrors = (root["host"]?.fields ?? [:]).sorted {
-            ($0.value.line ?? 0, $0.key) < ($1.value.line ?? 0, $1.key)
-        }
-        for (address, node) in mirrors {
-            let table = node.fields
-            guard let url = url(address, table, in: file, entry: &entry) else { continue }
-            let capabilities = table["capabilities"]?.texts.map { $0.lowercased() } ?? []
-            guard capabilities.isEmpty || Set(capabilities).isSuperset(of: ["pull", "resolve"]),
-                table["client"] == nil, table["header"] == nil
-            else {
-                hosts.warnings.append(
-                    "ignoring the mirror \(url.origin) in \(file): it has client or header, or lacks pull or resolve; "
-                        + "to use it, add a [[registry.upstream]]")
-                continue
-            }
-            entry.mirrors.append(url)
-            addCAs(table["ca"]?.texts ?? [], in: directory, to: &entry)
-        }
-        if let address = root["server"]?.texts.first, !address.isEmpty {
-            guard let server = url(address, root, in: file, entry: &entry) else { return entry }
-            entry.server = server
-        }
-        addCAs(root["ca"]?.texts ?? [], in: directory, to: &entry)
+        let parsed = HostsFile(TOMLNode(value: .table(root)), isNode: isNode)
+        hosts.warnings += parsed.omissions.map { Self.warning(for: $0, in: file) }
+        entry = parsed.entry
+        entry.caFiles = []
+        addCAs(parsed.entry.caFiles, in: directory, to: &entry)
         return entry
+    }
+
+    private static func warning(for omission: HostsFile.Omission, in file: String) -> String {
+        switch omission {
+        case .invalidURL: "ignoring an invalid URL in \(file)"
+        case .mirror(let origin):
+            "ignoring the mirror \(origin) in \(file): it has client or header, or lacks pull or resolve; "
+                + "to use it, add a [[registry.upstream]]"
+        case .skipVerify(let origin): "ignoring skip_verify for \(origin) in \(file); set ca instead"
+        }
     }
 
     private mutating func document(_ file: String) -> [String: TOMLNode]? {
@@ -95,29 +87,10 @@ struct ContainerdHostsReader {
         return root
     }
 
-    /// Returns a server's base URL, or nil if it is invalid or leads back to the node or its NodePort.
-    private mutating func url(
-        _ address: String, _ table: [String: TOMLNode], in file: String, entry: inout ContainerdHosts.Entry
-    ) -> UpstreamURL? {
-        guard let url = try? UpstreamURL(parsing: address.contains("://") ? address : "https://\(address)")
-        else {
-            hosts.warnings.append("ignoring an invalid URL in \(file)")
-            return nil
-        }
-        let origin = url.origin
-        let isLocal = origin.isLoopback || NetworkAddress(origin.host).map(localAddresses.contains) == true
-        if isLocal, listenPorts.contains(origin.port) || Self.nodePorts.contains(origin.port) { return nil }
-        if case .flag(true)? = table["skip_verify"]?.value, origin.scheme == .https {
-            hosts.warnings.append("ignoring skip_verify for \(origin) in \(file); set ca instead")
-        }
-        var segments = url.path.split(separator: "/")
-        if segments.last == "v2" {
-            segments.removeLast()
-        } else if case .flag(true)? = table["override_path"]?.value {
-            entry.apiRoots.insert(url)
-            return url
-        }
-        return UpstreamURL(origin: origin, path: "/" + segments.joined(separator: "/"))
+    /// Whether a server leads back to the node or its NodePort.
+    private func isNode(_ origin: UpstreamOrigin) -> Bool {
+        origin.isLocal(among: localAddresses)
+            && (listenPorts.contains(origin.port) || Self.nodePorts.contains(origin.port))
     }
 
     private mutating func addCAs(
@@ -132,19 +105,6 @@ struct ContainerdHostsReader {
             } catch {
                 hosts.warnings.append("\(error)")
             }
-        }
-    }
-}
-
-extension TOMLNode {
-    fileprivate var fields: [String: TOMLNode] { if case .table(let fields) = value { fields } else { [:] } }
-
-    /// A string, or the strings of a list.
-    fileprivate var texts: [String] {
-        switch value {
-        case .string(let text): [text]
-        case .list(let nodes): nodes.flatMap(\.texts)
-        default: []
         }
     }
 }

@@ -28,7 +28,7 @@ extension NodeConfiguration {
     /// GOPROXY. Parents replace the default public proxy, because earlier releases installed a configuration
     /// that lists it.
     package var moduleUpstreams: UpstreamList {
-        let named = go.upstreams
+        let named = moduleProxies
         if mode.isClientNode { return clientModuleUpstreams }
         guard !parents.isEmpty, !named.entries.isEmpty, !named.endsWithOff else { return named }
         let own = named == GoSettings().upstreams ? [] : named.entries
@@ -39,7 +39,7 @@ extension NodeConfiguration {
     /// A client node asks its site first. It asks no other upstream before it knows which modules are private.
     private var clientModuleUpstreams: UpstreamList {
         let site = parents.map { UpstreamList.Entry($0, fallsBackOnAnyError: true) }
-        return UpstreamList(site + (inherited.isComplete ? go.upstreams.entries : []))
+        return UpstreamList(site + (inherited.isComplete ? moduleProxies.entries : []))
     }
 
     /// The registries that a client node contacts itself while no node of its site answers: those that it knows, and
@@ -50,7 +50,7 @@ extension NodeConfiguration {
             var upstream = entry.upstream
             upstream.credential = credentials[upstream.host]
             upstream.passesCredentials = false
-            return upstream
+            return withMachineRoute(upstream, of: entry)
         }
         for mirrored in clientProfile?.setup.registries ?? [] {
             guard let host = try? RegistryHost(mirrored.name),
@@ -59,7 +59,7 @@ extension NodeConfiguration {
             else { continue }
             var upstream = RegistryUpstream(host: host, endpoints: [url])
             upstream.passesCredentials = false
-            registries.append(upstream)
+            registries.append(withMachineRoute(upstream, of: nil))
         }
         let ownNames = inherited.registries.filter { $0.isHosted || $0.rewrites != RewriteChain() }.map(
             \.host)
@@ -72,7 +72,10 @@ extension NodeConfiguration {
     package var parentsForOthers: [Upstream] { registry.takesOthers ? parents : [] }
 
     /// Every origin that the node may contact for modules and checksums.
-    package var upstreamOrigins: Set<UpstreamOrigin> { go.origins(parents: upstream.parents, sumdbs: sumdbs) }
+    package var upstreamOrigins: Set<UpstreamOrigin> {
+        go.origins(parents: upstream.parents, sumdbs: sumdbs).union(
+            moduleProxies.upstreams.map(\.base.origin))
+    }
 
     /// Every origin that the node may contact for modules, checksums or images.
     package var askedOrigins: Set<UpstreamOrigin> {
@@ -93,8 +96,8 @@ extension NodeConfiguration {
             if !parents.isEmpty, !entry.hasOwnWay || mode.isClientNode { return upstream.through(parents) }
             upstream.credential = credentials[upstream.host]
             // The node's credentials are not meant for containerd's mirrors.
-            guard !entry.hasTable, upstream.credential == nil else { return upstream }
-            return registry.containerdHosts?.applied(to: upstream) ?? upstream
+            if !entry.hasTable, upstream.credential == nil { upstream = withContainerdServers(upstream) }
+            return withMachineRoute(upstream, of: entry)
         }
     }
 }

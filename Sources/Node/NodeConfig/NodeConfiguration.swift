@@ -42,6 +42,10 @@ package struct NodeConfiguration: Sendable, Equatable {
     /// The registry and module names learned from parents and peers at run time.
     package var inherited = NameTable()
     package var distributed = AppliedLayers()
+    /// Nil unless the node follows its machine's route. It may contain the password of a proxy.
+    package internal(set) var machineRoute: MachineRoute?
+    /// Whether the data directory has the files of a cluster's member.
+    var hasClusterFiles = false
     var source: ConfigurationSource?
     package private(set) var mode = NodeMode()
     /// Warns of the explicit settings that replace those of the site, or that have no effect there.
@@ -215,6 +219,9 @@ extension NodeConfiguration {
         // Only a restart or a valid enrollment ends the precautions for a corrupt one.
         let staysCorrupt = running.enrollmentFailure != nil && enrollment == nil && clientEnrollment == nil
         next.resolveMode(site: staysCorrupt ? running.mode.site : mode.site)
+        // The listeners of the running node decide whom it serves.
+        next.hasClusterFiles = hasClusterFiles
+        next.follow(machineRoute)
         return (next, report)
     }
 }

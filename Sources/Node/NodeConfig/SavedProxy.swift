@@ -1,13 +1,15 @@
 import Support
 import Upstream
 
-/// The proxy through which `edgenode join` has reached the head office. It stands in for HTTPS_PROXY, which a service
+/// The proxy of the shell that ran `edgenode join`, or of the machine's clients. It stands in for HTTPS_PROXY, which a service
 /// does not inherit from the operator's shell, so every other source of a proxy takes precedence.
 package struct SavedProxy: Codable, Sendable, Equatable {
     /// As in HTTPS_PROXY, so it may contain a password.
     private let url: String
     /// As in NO_PROXY.
-    private let exceptions: String?
+    private var exceptions: String?
+    /// As in HTTP_PROXY. Only the machine's route has it.
+    private var plainURL: String?
 
     /// Takes the exceptions from the environment, and also the proxy if `url` is nil.
     /// - Returns: nil without a valid proxy.
@@ -20,12 +22,41 @@ package struct SavedProxy: Codable, Sendable, Equatable {
         if proxy() == nil { return nil }
     }
 
+    /// Takes HTTP_PROXY from the environment too.
+    package init?(ofClient environment: [String: String]) {
+        self.init(url: nil, environment: environment)
+        plainURL = SystemProxies.value(of: "HTTP_PROXY", in: environment)?.text
+    }
+
+    /// Adds what another client with the same proxy reaches directly, and its HTTP_PROXY.
+    package mutating func merge(_ other: SavedProxy) {
+        var seen: Set<Substring> = []
+        let entries = [exceptions, other.exceptions].compactMap(\.self)
+            .flatMap { $0.split { $0 == "," || $0.isWhitespace } }
+        exceptions = entries.filter { seen.insert($0).inserted }.joined(separator: ",").nilIfEmpty
+        plainURL = plainURL ?? other.plainURL
+    }
+
+    /// The variables that the proxy stands for, without credentials.
+    package var variables: [(name: String, value: String)] {
+        let origins = proxies().map {
+            ($0.schemes.contains(.https) ? "https_proxy" : "http_proxy", "\($0.origin)")
+        }
+        return origins + (exceptions.map { [("no_proxy", $0)] } ?? [])
+    }
+
+    /// - Parameter others: further hosts that are reached directly.
+    package func proxies(exceptions others: [String] = []) -> [OutboundProxy] {
+        let environment = ["HTTPS_PROXY": url, "HTTP_PROXY": plainURL ?? "", "NO_PROXY": exceptions ?? ""]
+        return SystemProxies(environment, exceptions: others).proxies
+    }
+
     /// The URL without credentials.
     package var origin: String { proxy().map { "\($0.origin)" } ?? "" }
 
     /// - Parameter others: further hosts that are reached directly.
     package func proxy(exceptions others: [String] = []) -> OutboundProxy? {
-        SystemProxies(["HTTPS_PROXY": url, "NO_PROXY": exceptions ?? ""], exceptions: others).proxies.first
+        proxies(exceptions: others).first { $0.schemes.contains(.https) }
     }
 
     /// The comments for `edgenode config show`.
@@ -41,9 +72,9 @@ package struct SavedProxy: Codable, Sendable, Equatable {
 extension UpstreamSettings {
     /// Uses the saved proxy, unless `proxy` or the environment names one for HTTPS.
     package mutating func addDefault(_ saved: SavedProxy) {
-        guard proxy == nil, !systemProxies.contains(where: { $0.schemes.contains(.https) }),
+        guard proxy == nil, !ownProxies.contains(where: { $0.schemes.contains(.https) }),
             let added = saved.proxy(exceptions: noProxy)
         else { return }
-        systemProxies.append(added)
+        ownProxies.append(added)
     }
 }

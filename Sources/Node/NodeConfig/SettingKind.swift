@@ -227,7 +227,7 @@ extension Duration {
 }
 
 extension String {
-    var nilIfEmpty: String? { isEmpty ? nil : self }
+    package var nilIfEmpty: String? { isEmpty ? nil : self }
 }
 
 extension StringProtocol {

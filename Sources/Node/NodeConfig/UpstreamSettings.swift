@@ -4,7 +4,17 @@ import Upstream
 package struct UpstreamSettings: Sendable, Equatable {
     package var proxy: String?
     /// The proxies from HTTPS_PROXY and HTTP_PROXY; used only if `proxy` is nil.
-    package var systemProxies: [OutboundProxy] = []
+    package var systemProxies: [OutboundProxy] {
+        get { ownProxies.isEmpty ? machineProxies : ownProxies }
+        set {
+            ownProxies = newValue
+            machineProxies = []
+        }
+    }
+    /// Those of the node's environment, and the one that `edgenode join` has saved.
+    var ownProxies: [OutboundProxy] = []
+    /// Those of the machine's route.
+    var machineProxies: [OutboundProxy] = []
     /// Hosts and networks that are reached without a proxy.
     package var noProxy: [String] = []
     package var proxyUser: String?
@@ -28,7 +38,7 @@ package struct UpstreamSettings: Sendable, Equatable {
 
     private struct Route: Sendable, Equatable {
         let proxy: String?
-        let systemProxies: [OutboundProxy]
+        let ownProxies: [OutboundProxy]
         let noProxy: [String]
         let proxyUser: String?
         let proxyPasswordFile: String?
@@ -44,7 +54,9 @@ package struct UpstreamSettings: Sendable, Equatable {
     package var forOwnSources: UpstreamSettings {
         guard let route = ownRoute else { return self }
         var own = self
-        (own.proxy, own.systemProxies, own.noProxy) = (route.proxy, route.systemProxies, route.noProxy)
+        own.proxy = route.proxy
+        own.ownProxies = route.ownProxies
+        own.noProxy = route.noProxy
         (own.proxyUser, own.proxyPasswordFile) = (route.proxyUser, route.proxyPasswordFile)
         (own.caFiles, own.ownRoute) = (route.caFiles, nil)
         return own
@@ -53,7 +65,7 @@ package struct UpstreamSettings: Sendable, Equatable {
     /// - Parameter own: the section without anything from the head office.
     mutating func separateHeadOffice(from own: UpstreamSettings) {
         ownRoute = Route(
-            proxy: own.proxy, systemProxies: own.systemProxies, noProxy: own.noProxy,
+            proxy: own.proxy, ownProxies: own.ownProxies, noProxy: own.noProxy,
             proxyUser: own.proxyUser,
             proxyPasswordFile: own.proxyPasswordFile, caFiles: own.caFiles)
     }
@@ -104,7 +116,7 @@ extension UpstreamSettings: RebuiltSection {
         section.finish()
         if proxy == nil {
             let system = SystemProxies(environment, exceptions: noProxy)
-            systemProxies = system.proxies
+            ownProxies = system.proxies
             for (name, reason) in system.unusable { section.warn(variable: name, reason) }
         }
     }

@@ -47,6 +47,8 @@ public struct GoModuleConfiguration: Sendable {
     public var missesAtMost = 20_000
     /// How long verification waits for a checksum database after the last byte.
     public var databaseTimeout: Duration = .seconds(2)
+    /// Whether the node looks up the modules that it fetches in a checksum database. Otherwise it pins their first checksums.
+    public var consultsDatabases = true
     /// The interval at which verification of unverified content is retried.
     public var recheckEvery: Duration = .seconds(30)
 

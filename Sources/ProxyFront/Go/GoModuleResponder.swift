@@ -68,7 +68,7 @@ public final class GoModuleResponder: Responder {
             authority: sumAuthority, pins: PinnedSums(store: coordinator.store, clock: coordinator.clock),
             privateModules: ModulePatterns(
                 configuration.privateModules.patterns + configuration.remote.atParents.patterns),
-            timeout: configuration.databaseTimeout,
+            consultsDatabases: configuration.consultsDatabases, timeout: configuration.databaseTimeout,
             metrics: coordinator.metrics, audit: audit, logger: logger)
         let upstreams = ModuleUpstreams(configuration)
         if let notice = upstreams.notice { logger.notice("\(notice)") }

@@ -4,7 +4,7 @@ extension ProblemCatalog {
         codes: [
             .localRestartPending, .localClientUnconfigured, .localClientUnsupported, .localPullFailed,
             .localCommandFailed, .localClientsOutdated, .localRestoreFailed, .localUserSkipped,
-            .localDaemonOutdated, .pullsBypassNode,
+            .localDaemonOutdated, .pullsBypassNode, .localRouteDiffers, .localRouteIgnored,
         ])
 }
 
@@ -42,6 +42,21 @@ extension ProblemCode {
         summary: "a user's client settings on the node's machine cannot be read or written",
         text: "the {client} settings of the user {subject} do not follow the node, because {reason}",
         remedy: "repair or remove that file, then run on that machine: sudo edgenode clients configure")
+
+    package static let localRouteDiffers = ProblemCode(
+        "local_route_differs", .warning,
+        summary: "a client on the node's machine has a mirror or proxy that the node does not use",
+        text: "some pulls of {subject} are not cached, because the node does not use their mirror or proxy",
+        remedy:
+            "give the node that setting, or remove it from the client; to see it, run on that machine: sudo edgenode clients configure --dry-run"
+    )
+
+    package static let localRouteIgnored = ProblemCode(
+        "local_route_ignored", .warning,
+        summary: "an earlier release has put the node before a client's own mirror or proxy",
+        text:
+            "the node does not use the mirror or proxy of this machine's clients, so a name can give other content than there",
+        remedy: "run on that machine: sudo edgenode clients configure")
 
     package static let localClientUnsupported = ProblemCode(
         "local_client_unsupported", .warning,

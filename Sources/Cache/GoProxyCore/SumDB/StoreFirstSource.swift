@@ -18,6 +18,7 @@ struct StoreFirstSource: SumDBSource {
     let parents: [Upstream]
     let responseTimeout: Duration?
     let relays: SumDBProxies
+    var prefersRelays = false
     let pool: UpstreamPool
     let sumStore: SumDBStore
     let peers: (any PeerClient)?
@@ -36,6 +37,11 @@ struct StoreFirstSource: SumDBSource {
                 guard error.isOfSite, error.permitsNext(true) else { throw error }
             }
         }
+        if prefersRelays,
+            let answer = try await relays.whole(path, limit: limit, timeout: responseTimeout, pool)
+        {
+            return answer
+        }
         var request = UpstreamRequest(upstream.base.appending(path), limit: limit)
         request.timeout = responseTimeout
         request.failsFast = true
@@ -45,7 +51,7 @@ struct StoreFirstSource: SumDBSource {
                 try await pool.whole(request, from: upstream)
             }
         } catch {
-            guard !relays.isEmpty, error.isNobodyThere,
+            guard !relays.isEmpty, !prefersRelays, error.isNobodyThere,
                 let answer = try await relays.whole(path, limit: limit, timeout: responseTimeout, pool)
             else { throw error }
             return answer

@@ -43,6 +43,7 @@ package final class SumDB: Sendable {
         source = StoreFirstSource(
             name: configuration.name, upstream: configuration.upstream, parents: configuration.parents,
             responseTimeout: configuration.responseTimeout, relays: SumDBProxies(configuration.relays),
+            prefersRelays: configuration.prefersRelays,
             pool: pool, sumStore: sumStore, peers: coordinator.peers)
         let isAskedDirectly = configuration.parents.allSatisfy { $0.base.origin == .site }
         pool.checkTogether(configuration.parents + (isAskedDirectly ? [configuration.upstream] : []))

@@ -12,18 +12,21 @@ package struct SumCheck: Sendable {
     package let authority: any SumAuthority
     package let pins: PinnedSums
     package let privateModules: ModulePatterns
+    private let consultsDatabases: Bool
     package let timeout: Duration
     package let metrics: ContentMetrics
     package let audit: any AuditLog
     package let logger: Logger
 
     package init(
-        authority: any SumAuthority, pins: PinnedSums, privateModules: ModulePatterns, timeout: Duration,
+        authority: any SumAuthority, pins: PinnedSums, privateModules: ModulePatterns,
+        consultsDatabases: Bool = true, timeout: Duration,
         metrics: ContentMetrics, audit: any AuditLog, logger: Logger
     ) {
         self.authority = authority
         self.pins = pins
         self.privateModules = privateModules
+        self.consultsDatabases = consultsDatabases
         self.timeout = timeout
         self.metrics = metrics
         self.audit = audit
@@ -39,7 +42,9 @@ package struct SumCheck: Sendable {
     package func isPrivate(_ module: ModulePath) -> Bool { privateModules.matches(module) }
 
     /// Returns whether a database covers the module. Always false for a private module.
-    package func hasDatabase(_ module: ModulePath) -> Bool { !isPrivate(module) && authority.covers(module) }
+    package func hasDatabase(_ module: ModulePath) -> Bool {
+        consultsDatabases && !isPrivate(module) && authority.covers(module)
+    }
 
     /// Starts the lookup, unless no database covers the module.
     package func begin(_ module: ModuleIdentity) -> Pending {

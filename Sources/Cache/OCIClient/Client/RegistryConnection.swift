@@ -349,9 +349,10 @@ extension RegistryUpstream {
     public func locations() throws(UpstreamClientError) -> [Upstream] {
         if !parents.isEmpty { return parents }
         var tls: UpstreamTLS?
-        if !caFiles.isEmpty || clientCertificateFile != nil {
+        if !caFiles.isEmpty || !authorities.isEmpty || clientCertificateFile != nil {
             tls = try UpstreamTLS(
-                caFiles: caFiles, clientCertificateFile: clientCertificateFile, clientKeyFile: clientKeyFile)
+                caFiles: caFiles, authorities: authorities, clientCertificateFile: clientCertificateFile,
+                clientKeyFile: clientKeyFile)
         }
         return endpoints.map { Upstream(base: $0, probe: "/v2/", tls: tls) }
     }

@@ -52,6 +52,8 @@ package struct ClientProfile: Codable, Sendable, Equatable {
     package var setup: ClientSetupInfo
     /// The modules that each checksum database of `setup` covers, by its name. One without an entry covers all.
     package var sumDatabasePatterns: [String: [String]]?
+    /// Nil if the site has the default sources, or if the sender runs release 0.6.0.
+    package var sources: ContentSources?
     /// The UDP port on which the sender answers a `DiscoveryQuery`.
     package var discoveryPort: Int?
 
@@ -73,8 +75,11 @@ package struct ClientProfile: Codable, Sendable, Equatable {
         hashed.certificate = ""
         hashed.login = ""
         hashed.signedLogin = nil
-        // A client node of release 0.6.0 computes the hash without it.
-        if roster?.acceptsLegacy == true { hashed.roster = nil }
+        // A client node of release 0.6.0 computes the hash without these.
+        if roster?.acceptsLegacy == true {
+            hashed.roster = nil
+            hashed.sources = nil
+        }
         hashed.sender = ""
         hashed.discoveryPort = nil
         return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))

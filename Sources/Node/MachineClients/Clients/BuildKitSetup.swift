@@ -9,6 +9,13 @@ struct BuildKitSetup {
 
     let machine: Machine
 
+    /// The registries without mirrors of their own, which are the only ones that get the node.
+    var routes: [RegistryRoute] {
+        let tables =
+            (try? TOMLNode(machine.text(Self.path) ?? "", in: Self.path))?["registry"]?.members ?? [:]
+        return machine.facts.registries.filter { tables[$0.text]?["mirrors"] == nil }.map(RegistryRoute.init)
+    }
+
     func add(to plan: inout ClientPlan) throws(SettingsError) {
         let present = try machine.text(Self.path) ?? ""
         let tables = try TOMLNode(present, in: Self.path)["registry"]?.members ?? [:]
@@ -18,12 +25,18 @@ struct BuildKitSetup {
         var headerLines: [Int] = []
         var skipped: [(registry: RegistryHost, reason: String)] = []
         var mirrored: [RegistryHost] = []
+        let admitted = plan.admit(routes, of: .buildkit, on: machine)
         for registry in machine.facts.registries {
             let table = tables[registry.text]
             guard table?["mirrors"] == nil else {
-                skipped.append((registry, "\(Self.path) lists its mirrors; add \(mirror) to them"))
+                skipped.append(
+                    (
+                        registry,
+                        "\(Self.path) lists its mirrors; if the node uses the same ones, put \(mirror) before them"
+                    ))
                 continue
             }
+            guard admitted.contains(registry) else { continue }
             mirrored.append(registry)
             if let line = table?.line {
                 headerLines.append(line)

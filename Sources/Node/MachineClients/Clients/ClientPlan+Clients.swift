@@ -4,6 +4,7 @@ extension ClientPlan {
     /// Plans the settings of the machine's clients, for `configure` and `update`.
     package init(configuring machine: Machine) {
         self.init()
+        RouteSetup(machine: machine).add(to: &self)
         let users = UserPlans(on: machine)
         let fallback = GoSetup(machine: machine).fallback(userProxies: users.publicProxies)
         ProxySetup(machine: machine, moduleFallback: fallback).add(to: &self)
@@ -20,6 +21,7 @@ extension ClientPlan {
     package init(restoring machine: Machine) {
         self.init()
         ProxyRemoval(machine: machine).add(to: &self)
+        RouteSetup(machine: machine).addRemoval(to: &self)
         UserPlans(on: machine).add(to: &self)
     }
 

@@ -13,16 +13,46 @@ struct ContainerdSetup {
 
     let machine: Machine
 
+    /// The routes of the CRI plugin if that is in use, and otherwise those of ctr and nerdctl.
+    var routes: [RegistryRoute] {
+        let config = usesCRI ? (try? readConfig()).flatMap { $0.isCRIDisabled ? nil : $0 } : nil
+        let listed = config.map(Self.directories) ?? []
+        if let config, listed.isEmpty, let legacy = try? legacySetup(in: config) {
+            return machine.facts.registries.compactMap { try? route(to: $0, by: legacy) }
+        }
+        let hosts = HostsSetup(
+            machine: machine, client: .containerd,
+            directories: listed.isEmpty ? Self.standardDirectories : listed)
+        return machine.facts.registries.compactMap { try? hosts.route(to: $0) }
+    }
+
+    /// Nothing uses the CRI plugin of the containerd that comes with docker.
+    private var usesCRI: Bool { machine.docker == nil || machine.program("kubelet") != nil }
+
+    private static func directories(of config: DaemonConfig) -> [String] {
+        config.hostsDirectories.map { "/" + $0.trimmed { $0 == "/" } }
+    }
+
+    private func route(to registry: RegistryHost, by legacy: LegacyMirrorSetup) throws(SettingsError)
+        -> RegistryRoute
+    {
+        let hosts = try TOMLNode(legacy.settings.hostsText(for: registry.text), in: legacy.path)
+        var route = RegistryRoute(to: registry, hosts: hosts, isNode: machine.isNode)
+        let table = try TOMLNode(try machine.text(legacy.path) ?? "", in: legacy.path)["plugins"]?[
+            legacy.plugin]?["registry"]
+        route.note(logins: (table?["configs"]?.members ?? [:]).filter { $0.value["auth"] != nil }.map(\.key))
+        return route
+    }
+
     func add(to plan: inout ClientPlan) throws(SettingsError) {
         let standard = HostsSetup(
             machine: machine, client: .containerd, directories: Self.standardDirectories)
         let mirrored = standard.add(to: &plan)
         plan.checks += mirrored.prefix(1).map { .init(tool: .ctr, client: .containerd, registry: $0) }
-        // Nothing uses the CRI plugin of the containerd that comes with docker.
-        guard machine.docker == nil || machine.program("kubelet") != nil else { return }
+        guard usesCRI else { return }
         let config = try readConfig()
         guard !config.isCRIDisabled else { return }
-        let listed = config.hostsDirectories.map { "/" + $0.trimmed { $0 == "/" } }
+        let listed = Self.directories(of: config)
         if listed.isEmpty, let legacy = try legacySetup(in: config) {
             return try add(legacy, to: &plan)
         }
@@ -55,7 +85,9 @@ struct ContainerdSetup {
     }
 
     private func add(_ legacy: LegacyMirrorSetup, to plan: inout ClientPlan) throws(SettingsError) {
-        let registries = machine.facts.registries
+        var own: [RegistryRoute] = []
+        for registry in machine.facts.registries { own.append(try route(to: registry, by: legacy)) }
+        let registries = plan.admit(own, of: .containerd, on: machine)
         let text = try legacy.adding(registries, to: try machine.text(legacy.path) ?? "")
         plan.edit(legacy.path, .marked(text), for: .containerd)
         plan.containerdConfigFile = legacy.path

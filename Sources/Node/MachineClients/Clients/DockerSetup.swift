@@ -8,13 +8,15 @@ struct DockerSetup {
 
     let machine: Machine
 
+    var routes: [RegistryRoute] { machine.facts.registries.compactMap { try? hosts.route(to: $0) } }
+
+    private var hosts: HostsSetup {
+        HostsSetup(machine: machine, client: .docker, directories: [MachineClient.dockerHosts])
+    }
+
     func add(to plan: inout ClientPlan) throws(SettingsError) {
         guard let docker = machine.docker else { return }
-        if docker.usesHostsFiles {
-            let hosts = HostsSetup(
-                machine: machine, client: .docker, directories: [MachineClient.dockerHosts])
-            return Self.addChecks(of: hosts.add(to: &plan), to: &plan)
-        }
+        if docker.usesHostsFiles { return Self.addChecks(of: hosts.add(to: &plan), to: &plan) }
         // Docker's proxy has written the certificates of the other registries into the plan.
         let proxied = machine.facts.registries.filter { registry in
             plan.files.contains { $0.path.hasPrefix("\(MachineClient.dockerHosts)/\(registry)/") }
@@ -23,6 +25,9 @@ struct DockerSetup {
         guard machine.facts.registries.contains(.dockerHub) else { return }
         guard machine.facts.isHubDefault else {
             return plan.skip([(.dockerHub, "the node's registry.default is another registry")], for: "docker")
+        }
+        if let reason = machine.routes.obstacle(for: .docker, on: try hosts.route(to: .dockerHub)) {
+            return plan.skip([(.dockerHub, reason)], for: "docker")
         }
         try addHubMirror(for: docker, to: &plan)
         Self.addChecks(of: [.dockerHub], to: &plan)

@@ -1,11 +1,10 @@
 import ClientConfig
 import ClientProxy
 import Glibc
-import ProxyFront
 import Support
 import Upstream
 
-/// Puts the node before each user's public module proxy. go has no system-wide file that survives an upgrade.
+/// Puts the node before each user's module proxy, if both have the same content. go has no system-wide file that survives an upgrade.
 ///
 /// `GOPRIVATE`, `GONOPROXY` and `GOSUMDB` stay as they are. go has one list of proxies for all modules, so with private
 /// modules the node replaces the public proxies, and `ModuleFallback` keeps them for the public modules.
@@ -20,7 +19,48 @@ struct GoSetup {
 
     var defaults: Defaults {
         let goRoot = machine.program("go").map { $0 + "/../../go.env" }
-        return Defaults(variables: goRoot.flatMap { try? machine.read($0) } ?? [])
+        var variables = VariableFile(goRoot.flatMap { try? machine.read($0) } ?? [])
+        // If the node has taken the GOPROXY of the system's profiles, that is every user's.
+        if let adopted = machine.routes.moduleProxies,
+            let exported = ShellProfiles(on: machine).variables["GOPROXY"],
+            ModuleRoute(exported, isNode: machine.isNode).setting == adopted
+        {
+            variables["GOPROXY"] = exported
+        }
+        return Defaults(variables: variables.bytes)
+    }
+
+    /// Returns the route of root's go.
+    /// - Parameters:
+    ///   - exported: the `GOPROXY` of the system's profiles.
+    ///   - ofCaller: that of root's shell alone. No other session has it, so it counts only if it is a public proxy.
+    func rootsRoute(exported: String?, ofCaller: String?) -> ModuleRoute {
+        let home = machine.rootAccount.map(\.home).flatMap {
+            machine.root.status(of: $0)?.st_uid == 0 ? $0 : nil
+        }
+        let own = VariableFile(home.flatMap { try? machine.read($0 + Machine.goSettingsPath) } ?? [])
+        let transient = ofCaller.flatMap { ModuleRoute($0, isNode: machine.isNode).isPublic ? $0 : nil }
+        let lists = [exported, own["GOPROXY"], transient, VariableFile(defaults.variables)["GOPROXY"]]
+        let list = lists.compactMap(\.self).first { !$0.isEmpty } ?? ClientSettings.standardProxies
+        return route(of: list, in: home) { own[$0]?.nilIfEmpty }
+    }
+
+    private func route(of list: String, in home: String?, value: (String) -> String?) -> ModuleRoute {
+        var route = ModuleRoute(list, isNode: machine.isNode)
+        guard !route.isPublic else { return route }
+        let netrc = home.flatMap { try? machine.text($0 + "/.netrc") } ?? ""
+        let words = Set(netrc.split(whereSeparator: \.isWhitespace).map { String($0.prefix { $0 != ":" }) })
+        route.hasLogin =
+            value("GOAUTH").map { $0 != "netrc" && $0 != "off" } == true
+            || route.proxies.contains { words.contains($0.origin.host) }
+        let hidden =
+            Self.patterns(in: value("GONOPROXY") ?? value("GOPRIVATE") ?? "")
+            + machine.facts.confidentialModules
+        let unchecked =
+            value("GOSUMDB") == "off"
+            ? ["*"] : Self.patterns(in: value("GONOSUMDB") ?? value("GOPRIVATE") ?? "")
+        route.hasUncheckedModules = !unchecked.allSatisfy { Self.covers(hidden, $0) }
+        return route
     }
 
     /// Plans the settings of the users who are created later.
@@ -36,7 +76,7 @@ struct GoSetup {
     }
 
     /// Plans a user's settings. Runs in the user's process.
-    /// - Returns: the public proxy that the node precedes or replaces, or nil if the user's go does not use the node.
+    /// - Returns: the proxy that the node precedes or replaces, or nil if the user's go does not use the node.
     func add(_ account: Account, defaults: Defaults, to plan: inout ClientPlan) throws(SettingsError)
         -> String?
     {
@@ -60,7 +100,7 @@ struct GoSetup {
         }
         return ModuleFallback(
             privateModules: machine.facts.confidentialModules, proxy: proxy,
-            userProxies: userProxies.compactMapValues(Self.publicProxy))
+            userProxies: userProxies.compactMapValues(knownProxy))
     }
 
     @discardableResult
@@ -75,16 +115,14 @@ struct GoSetup {
         let present = value("GOPROXY") ?? ClientSettings.standardProxies
         // The file may be a copy of one that edgenode has written.
         let proxies = present.removing(prefix: mirror + "|").map { String($0) } ?? present
-        guard let proxy = Self.publicProxy(String(proxies.prefix { $0 != "," && $0 != "|" })) else {
-            // The node would pass on names that only the user's own proxy has seen so far.
-            plan.notes.append(
-                "go of \(who) keeps its own GOPROXY and does not use the node; to use it, remove that setting "
-                    + "(go env -u GOPROXY) and run this again")
+        let route = route(of: proxies, in: home, value: value)
+        if let reason = machine.routes.obstacle(on: route) {
+            plan.notes.append("go of \(who) does not use the node, because \(reason)")
             return nil
         }
         plan.edit(path, .variable(name: "GOPROXY", value: list(with: proxies), added: [mirror]), for: .go)
         addUnchecked(in: home, of: who, value: value, to: &plan)
-        return proxy
+        return route.proxies.first?.url
     }
 
     /// Returns `GOPROXY` with the node. After a bar, go tries the next entry whatever the error, and after a comma only if
@@ -143,14 +181,10 @@ struct GoSetup {
             home + Machine.goSettingsPath, .variable(name: "GONOSUMDB", value: list, added: added), for: .go)
     }
 
-    /// Returns the URL of an entry of `GOPROXY`, or nil unless that is a well-known public proxy.
-    private static func publicProxy(_ entry: String) -> String? {
-        let text = TextDecoding.trimmed(entry)
-        guard text.utf8.count <= 256,
-            let url = try? UpstreamURL(parsing: text.contains("://") ? text : "https://" + text),
-            ModuleUpstreams.publicHosts.contains(url.origin.host)
-        else { return nil }
-        return "\(url.origin)\(url.path)".trimmed { $0 == "/" }
+    /// Returns the URL of an entry of `GOPROXY`, or nil unless that is a well-known public proxy or the node's own.
+    private func knownProxy(_ entry: String) -> String? {
+        guard let proxy = ModuleRoute(entry).proxies.first else { return nil }
+        return proxy.isPublic || proxy.url == machine.routes.firstModuleProxy ? proxy.url : nil
     }
 
     private static func patterns(in list: String) -> [String] {

@@ -19,12 +19,17 @@ struct HostsSetup {
     func add(to plan: inout ClientPlan) -> [RegistryHost] {
         var mirrored: [RegistryHost] = []
         var skipped: [(registry: RegistryHost, reason: String)] = []
+        var bypassing: [(registry: RegistryHost, reason: String)] = []
         let root = machine.root
         let siblings = root.names(in: directories[0]).map { "\(directories[0])/\($0)" }
         let pathsByLocation = Dictionary(grouping: siblings, by: root.locate)
         let planned = Set(plan.files.map { root.locate($0.path) })
         for registry in machine.facts.registries {
             do throws(SettingsError) {
+                if let reason = machine.routes.obstacle(for: client, on: try route(to: registry)) {
+                    bypassing.append((registry, reason))
+                    continue
+                }
                 let directory = candidates(for: registry)[0]
                 let path = directory + "/hosts.toml"
                 // The mirror's URL names one registry, and would apply to the other too.
@@ -43,9 +48,24 @@ struct HostsSetup {
                 skipped.append((registry, "\(error)"))
             }
         }
-        plan.skip(skipped, for: client.rawValue)
+        plan.skip(bypassing + skipped, for: client.rawValue)
         if mirrored.isEmpty, let reason = skipped.first?.reason { plan.refuse(client, reason) }
         return mirrored
+    }
+
+    /// Returns the client's own route. It also covers a dockerd that reads only the certificates in its directories.
+    func route(to registry: RegistryHost) throws(SettingsError) -> RegistryRoute {
+        let directory = candidates(for: registry)[0]
+        let path = directory + "/hosts.toml"
+        let readsFile = client != .docker || machine.docker?.usesHostsFiles == true
+        var text =
+            readsFile
+            ? try presentSettings(of: registry) : MarkedText.text(of: try certificateKeys(in: directory))
+        if client == .docker, try TOMLNode(text, in: path)["host"]?.members.isEmpty != false {
+            text += "\n" + MarkedText.text(of: try dockerSettings(for: registry).tables)
+        }
+        return RegistryRoute(
+            to: registry, hosts: try TOMLNode(text, in: path), in: directory, isNode: machine.isNode)
     }
 
     private func candidates(for registry: RegistryHost) -> [String] {

@@ -1,4 +1,6 @@
 import ClientConfig
+import ContainerdConfig
+import NodeConfig
 import OCI
 import Support
 
@@ -11,6 +13,8 @@ struct PodmanSetup {
         var signatures = SignatureSettings()
         /// The registries for which the machine has certificates.
         var certified: [String] = []
+        /// The mirrors for which root, or the user, has logins.
+        var logins: [String] = []
     }
 
     /// The registry from which a user's podman can pull the test image.
@@ -95,7 +99,47 @@ struct PodmanSetup {
         view.certified =
             try machine.names(in: Self.systemDirectory + "/certs.d")
             + machine.names(in: MachineClient.dockerHosts)
+        let mirrorHosts = view.tables.flatMap(\.ownMirrors).map { String($0.location.prefix { $0 != "/" }) }
+        view.logins = (machine.rootAccount.map(loginHosts) ?? []).filter(mirrorHosts.contains)
         return view
+    }
+
+    /// The routes of the system's settings, to the registries that can have a mirror.
+    var routes: [RegistryRoute] {
+        guard let system = try? systemView() else { return [] }
+        return machine.facts.registries
+            .filter { settingsObstacle(for: $0, in: system, writingTo: Self.systemDirectory) == nil }
+            .map { route(to: $0, in: system) }
+    }
+
+    /// Describes the table that applies as a `hosts.toml`, whose rules the node follows.
+    private func route(to registry: RegistryHost, in view: View) -> RegistryRoute {
+        func certificateKeys(of host: some StringProtocol) -> [String] {
+            let files = [Self.systemDirectory + "/certs.d", MachineClient.dockerHosts].map {
+                (try? machine.files(in: "\($0)/\(host)", suffix: "")) ?? []
+            }
+            return HostsEditor.certificateKeys(for: files.first { !$0.isEmpty } ?? []).map(\.line)
+        }
+        var lines = certificateKeys(of: registry.text)
+        var seen: Set<String> = []
+        for mirror in plainTable(for: registry, in: view).ownMirrors
+        where seen.insert(mirror.location).inserted {
+            let host = mirror.location.prefix { $0 != "/" }
+            let url = "https://\(host)/v2\(mirror.location.dropFirst(host.count))"
+            lines += HostsEditor.table(
+                for: url, capabilities: mirror.servesAll ? HostsEditor.mirrorCapabilities : ["pull"])
+            lines +=
+                ["override_path = true", "skip_verify = \(mirror.isInsecure)"] + certificateKeys(of: host)
+        }
+        var route = RegistryRoute(to: registry)
+        do throws(SettingsError) {
+            let hosts = try TOMLNode(MarkedText.text(of: lines), in: Self.systemDirectory)
+            route = RegistryRoute(to: registry, hosts: hosts, isNode: machine.isNode)
+        } catch {
+            route.limitation = "the location of its mirror is invalid"
+        }
+        route.note(logins: view.logins)
+        return route
     }
 
     private func systemTables(in system: View) -> [RegistryHost: RegistryTable] {
@@ -143,6 +187,10 @@ struct PodmanSetup {
 
     /// Returns the registries on particular ports for which a user has logins. Runs in the user's process.
     func logins(of account: Account) -> [String] {
+        Array(loginHosts(of: account).filter { $0.contains(":") }.prefix(Self.userFileLimit))
+    }
+
+    private func loginHosts(of account: Account) -> [String] {
         struct Logins: Decodable {
             struct Login: Decodable {}
 
@@ -156,7 +204,7 @@ struct PodmanSetup {
             let logins = (try? machine.read(path)).flatMap { try? JSONCoding.decode(Logins.self, from: $0) }
             return (logins?.auths ?? [:]).keys.map { String($0.prefix { $0 != "/" }) }
         }
-        return Array(Set(names.filter { $0.contains(":") }).sorted().prefix(Self.userFileLimit))
+        return Set(names).sorted()
     }
 
     /// Plans a user's files. Runs in the user's process.
@@ -167,11 +215,15 @@ struct PodmanSetup {
     {
         let directory = account.home + Self.userDirectory
         let names = try machine.names(in: directory)
-        guard !names.isEmpty else { return nil }
+        let ownLogins = loginHosts(of: account)
+        guard
+            !names.isEmpty || system.tables.contains(where: { !$0.ownMirrors.isEmpty }) && !ownLogins.isEmpty
+        else { return nil }
         let systemTables = systemTables(in: system)
         // The user's main file, policy and registries.d each replace those of the system.
         let inherits = !names.contains("registries.conf")
         var view = system
+        view.logins = ownLogins
         if let policy = try machine.read(directory + "/policy.json") {
             view.signatures.removePolicies()
             try view.signatures.addPolicy(policy, at: directory + "/policy.json")
@@ -210,6 +262,13 @@ struct PodmanSetup {
     // MARK: tables
 
     private func obstacle(for registry: RegistryHost, in view: View, writingTo directory: String) -> String? {
+        settingsObstacle(for: registry, in: view, writingTo: directory)
+            ?? machine.routes.obstacle(for: .podman, on: route(to: registry, in: view))
+    }
+
+    private func settingsObstacle(for registry: RegistryHost, in view: View, writingTo directory: String)
+        -> String?
+    {
         guard let table = RegistryTable.applying(to: registry, among: view.tables) else {
             return view.signatures.obstacle(for: registry)
         }

@@ -9,6 +9,13 @@ struct RancherSetup {
 
     private var path: String { "/etc/rancher/\(client.rawValue)/registries.yaml" }
 
+    /// The registries without endpoints of their own, which are the only ones that get the node.
+    var routes: [RegistryRoute] {
+        let mirrors = (try? YAMLNode.root(of: machine.text(path) ?? "", in: path))?[merged: "mirrors"]
+        guard mirrors?[merged: "*"] == nil else { return [] }
+        return machine.facts.registries.filter { mirrors?[merged: $0.text] == nil }.map(RegistryRoute.init)
+    }
+
     func add(to plan: inout ClientPlan) throws(SettingsError) {
         let present = try machine.text(path) ?? ""
         let root = try YAMLNode.root(of: present, in: path)
@@ -19,12 +26,17 @@ struct RancherSetup {
         }
         var added: [RegistryHost] = []
         var skipped: [(registry: RegistryHost, reason: String)] = []
+        let admitted = plan.admit(routes, of: client, on: machine)
         for registry in machine.facts.registries {
             if mirrors?[merged: registry.text] != nil {
-                skipped.append((registry, "\(path) lists its endpoints; add \(machine.mirror) to them"))
+                skipped.append(
+                    (
+                        registry,
+                        "\(path) lists its endpoints; if the node uses the same ones, put \(machine.mirror) before them"
+                    ))
             } else if let file = try ownFile(for: registry) {
                 skipped.append((registry, "\(client.rawValue) would delete or ignore \(file)"))
-            } else {
+            } else if admitted.contains(registry) {
                 added.append(registry)
             }
         }

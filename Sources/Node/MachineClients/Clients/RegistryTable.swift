@@ -65,6 +65,20 @@ struct RegistryTable: Codable, Equatable {
         return isRedirect ? "\(file) gives it another location" : nil
     }
 
+    /// The table's mirrors, in order.
+    var ownMirrors: [(location: String, isInsecure: Bool, servesAll: Bool)] {
+        mirrors.map { lines in
+            let table = try? TOMLNode(lines.joined(separator: "\n"), in: file)
+            let servesAll =
+                !settings.contains("mirror-by-digest-only = true")
+                && ["", "all"].contains(table?["pull-from-mirror"]?.stringValue ?? "")
+            return (
+                Self.withoutSlashes(table?["location"]?.stringValue ?? ""),
+                table?["insecure"]?.isTrue == true, servesAll
+            )
+        }
+    }
+
     private var isRedirect: Bool { !location.isEmpty && location != prefix }
 
     /// Returns a table with the same effect on one registry.

@@ -34,6 +34,7 @@ struct UserPlanning: UserJob {
     /// The records of this user and client.
     let records: [String: SetupRecords.File]
     let facts: SetupFacts
+    let routes: RouteDecision
     let mirrorPort: Int
     let isDryRun: Bool
 
@@ -42,6 +43,7 @@ struct UserPlanning: UserJob {
         machine.records.files = records
         machine.mirror = .init(scheme: .http, host: Machine.socketMirror.host, port: mirrorPort)
         machine.isDryRun = isDryRun
+        machine.routes = routes
         var plan = ClientPlan()
         var reply = Reply()
         do throws(SettingsError) {

@@ -36,7 +36,8 @@ struct UserPlans {
                 let records = Self.records(of: account, for: goal.client, on: machine)
                 guard isForAll || !records.isEmpty else { continue }
                 let job = UserPlanning(
-                    goal: goal, records: records, facts: machine.facts, mirrorPort: machine.mirror.port,
+                    goal: goal, records: records, facts: machine.facts, routes: machine.routes,
+                    mirrorPort: machine.mirror.port,
                     isDryRun: machine.isDryRun)
                 jobs.append((account, job))
             }

@@ -22,6 +22,8 @@ extension Machine {
 
     // MARK: users
 
+    var rootAccount: Account? { accounts.first { $0.user == 0 } }
+
     /// Returns root, the regular users and the caller of sudo. Users of a directory service count once they have a home.
     private func findAccounts() -> [Account] {
         let lines = MarkedText.lines(of: (try? root.read("/etc/passwd")) ?? [])

@@ -26,6 +26,8 @@ package final class Machine {
     package var clients: [MachineClient] = []
     /// Nil unless dockerd is installed.
     package var docker: DockerDaemon?
+    /// Which clients may use the node for which sources.
+    var routes = RouteDecision()
     var accounts: [Account] = []
     var records: SetupRecords
     /// Whether to read the files as they will be after the setup script's uninstaller.

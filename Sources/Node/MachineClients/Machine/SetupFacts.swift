@@ -19,6 +19,7 @@ package struct SetupFacts: Codable, Equatable, Sendable {
         case nodePort = "node_port"
         case privateModules = "private_modules"
         case otherPrivateModules = "other_private_modules"
+        case routing
     }
 
     private var registryNames: [String]
@@ -33,6 +34,8 @@ package struct SetupFacts: Codable, Equatable, Sendable {
     private var nodePort: UInt16?
     /// The registries of the active rollouts, which only the running node knows. They only select among `registries`.
     var rolloutRegistries: [String]?
+    /// Nil if the node runs release 0.6.0. Its texts are only compared and shown.
+    var routing: NodeRouting?
 
     init() {
         registryNames = []
@@ -48,6 +51,7 @@ package struct SetupFacts: Codable, Equatable, Sendable {
         registryNames = info.registries.map(\.name)
         isHubDefault = info.defaultRegistry == RegistryHost.dockerHub.text
         privateModules = info.privateModules
+        routing = NodeRouting(configuration)
         removeUnusableNames()
         let others = Self.distinct(info.privateModules.filter { !privateModules.contains($0) })
         let fits = others.count < Self.nameLimit && others.allSatisfy { $0.utf8.count <= 255 }

@@ -41,6 +41,12 @@ struct SetupRecords: Codable, Equatable, Sendable {
         var dockerReadsHostsFiles: Bool
     }
 
+    /// Exists once `configure` has compared the clients' routes with the node's, which release 0.6.0 did not do.
+    struct Route: Codable, Equatable, Sendable {
+        /// See `ClientEnvironments.caller`.
+        var callerVariables: [String: String]
+    }
+
     static let directory = "/var/lib/edgenode-setup"
     private static let path = directory + "/records.json"
     private static let currentVersion = 1
@@ -59,6 +65,7 @@ struct SetupRecords: Codable, Equatable, Sendable {
     /// The identities of the other processes that were running when their files were changed.
     var outdatedDaemons: [String]?
     var dockerAuthority: DockerAuthority?
+    var route: Route?
 
     init() {}
 

@@ -36,6 +36,10 @@ package struct ClientPlan {
     package var notes: [String] = []
     /// The clients that do not use the node, or not yet. Each makes the command exit with status 73.
     package var refusals: [Problem] = []
+    /// The node reports these too, but they do not fail the command.
+    var warnings: [Problem] = []
+    /// What the node takes from the clients' settings, without passwords.
+    var route: [String] = []
     /// Whether the running dockerd lacks a setting that it reads only at its start.
     package var needsDockerRestart = false
     /// The CA of dockerd's tunnels, if it has any.
@@ -60,6 +64,17 @@ package struct ClientPlan {
     package mutating func refuse(_ client: MachineClient, _ reason: String) {
         let problem = Problem(.localClientUnconfigured, subject: client.rawValue, ["reason": reason])
         if !refusals.contains(problem) { refusals.append(problem) }
+    }
+
+    /// Returns the registries for which a client may use the node, and tells the user about the others.
+    mutating func admit(_ routes: [RegistryRoute], of client: MachineClient, on machine: Machine)
+        -> [RegistryHost]
+    {
+        let skipped = routes.compactMap { route in
+            machine.routes.obstacle(for: client, on: route).map { (registry: route.registry, reason: $0) }
+        }
+        skip(skipped, for: client.rawValue)
+        return routes.map(\.registry).filter { registry in !skipped.contains { $0.registry == registry } }
     }
 
     /// Tells the user that registries deliberately get no mirror.
@@ -89,6 +104,8 @@ package struct PlannedCommand {
     /// If not nil, the command runs only if one of these files changes.
     package let ifChanged: [String]?
     package let perform: (Machine) throws -> Void
+    /// Whether the command changes only the node's data directory, and so applies below a root directory too.
+    private(set) var isForNode = false
 
     package init(
         _ summary: String, _ stage: Stage, ifChanged: [String]? = nil,
@@ -98,6 +115,11 @@ package struct PlannedCommand {
         self.stage = stage
         self.ifChanged = ifChanged
         self.perform = perform
+    }
+
+    init(forNode summary: String, _ stage: Stage, perform: @escaping (Machine) throws -> Void) {
+        self.init(summary, stage, perform: perform)
+        isForNode = true
     }
 
     /// - Parameter words: a program's name and its arguments.

@@ -11,10 +11,6 @@ struct DockerProxySetup {
     static let dropIn = "/etc/systemd/system/docker.service.d/zz-edgenode-clients.conf"
     static let environmentFile = ProxySettings.directory + "/docker.env"
     private static let authorityName = "edgenode.crt"
-    /// The system's CAs on Debian and on RHEL.
-    private static let systemAuthorities = [
-        "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
-    ]
 
     private let machine: Machine
     private let docker: DockerDaemon
@@ -106,6 +102,8 @@ struct DockerProxySetup {
                 skipped.append((registry, "docker has a client certificate for it"))
             } else if Self.matches(noProxy, registry) {
                 skipped.append((registry, "dockerd's NO_PROXY matches it"))
+            } else if let reason = machine.routes.obstacle(for: .docker, on: RegistryRoute(to: registry)) {
+                skipped.append((registry, reason))
             } else {
                 chosen.append(registry)
             }
@@ -171,19 +169,12 @@ struct DockerProxySetup {
 
     /// Returns the CAs that docker trusts besides the system's, as PEM, by registry.
     private func registryAuthorities() throws(SettingsError) -> [String: String] {
-        func certificates(in paths: [String]) -> [String] {
-            paths.flatMap { Certificate.all(pem: (try? machine.text($0)) ?? "") }.map(\.pem)
-        }
-        var paths = environment.certificateFile.map { [$0] } ?? []
-        for directory in (environment.certificateDirectories ?? "").split(separator: ":") {
-            paths += try machine.files(in: String(directory), suffix: "")
-        }
-        let system = paths.isEmpty ? [] : certificates(in: Self.systemAuthorities)
-        let common = Set(certificates(in: paths)).subtracting(system).sorted()
+        let common = try machine.addedAuthorities(
+            file: environment.certificateFile, directories: environment.certificateDirectories)
         var authorities: [String: String] = [:]
         for registry in tunnels {
             let own = try machine.files(in: "\(MachineClient.dockerHosts)/\(registry)", suffix: ".crt")
-            let text = (certificates(in: own) + common).joined()
+            let text = (own.flatMap(machine.certificates) + common).joined()
             if !text.isEmpty { authorities[registry.text] = text }
         }
         return authorities

@@ -107,10 +107,21 @@ struct ProxySetup {
         if machine.clients.contains(.containerd) { directories.append(MachineClient.containerdHosts) }
         if machine.docker != nil || !directories.isEmpty { directories.append(MachineClient.dockerHosts) }
         let paths =
-            ["\(machine.dataDirectory)/\(SetupFacts.fileName)"]
+            ["\(machine.dataDirectory)/\(SetupFacts.fileName)"] + routeFiles
             + directories.flatMap { directory in machine.facts.registries.map { "\(directory)/\($0)" } }
         let lines = paths.map { "PathChanged=\($0.replacing("%", with: "%%"))\n" }
         return "# Written by `edgenode clients configure`.\n[Path]\n" + lines.joined()
+    }
+
+    /// The files that decide the machine's route, besides those of the package's unit, and the route's own file.
+    private var routeFiles: [String] {
+        guard machine.records.route != nil else { return [] }
+        var paths = [MachineRoute.path(in: machine.dataDirectory), "/etc/environment", "/etc/profile.d"]
+        if machine.clients.contains(.containerd) { paths.append("/etc/containerd/config.toml") }
+        if machine.clients.contains(.go), let home = machine.rootAccount?.home {
+            paths.append(home + Machine.goSettingsPath)
+        }
+        return paths
     }
 
     private func addUnits(keepsHosts: Bool, to plan: inout ClientPlan) {

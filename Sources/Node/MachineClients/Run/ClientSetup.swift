@@ -100,7 +100,8 @@ package struct ClientSetup: Sendable {
         for _ in 1...Self.updateLimit {
             let records = try SetupRecords(in: root)
             guard let setup = records.setup else { break }
-            let facts = try SetupFacts.read(from: dataDirectory) ?? setup.facts
+            var facts = try SetupFacts.read(from: dataDirectory) ?? setup.facts
+            facts.routing = facts.routing ?? setup.facts.routing
             guard facts != applied else { break }
             let machine = Machine(root, task: .update, records: records, facts: facts)
             machine.dataDirectory = dataDirectory

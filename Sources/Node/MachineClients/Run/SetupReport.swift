@@ -14,7 +14,7 @@ package struct SetupReport: Encodable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case changed, files, commands, checked, unchecked, notes, problems, error
+        case changed, files, commands, route, checked, unchecked, notes, problems, error
         case isDryRun = "dry_run"
     }
 
@@ -23,6 +23,8 @@ package struct SetupReport: Encodable, Sendable {
     package let isDryRun: Bool
     package var files: [File] = []
     package var commands: [String] = []
+    /// What the node takes from the clients' settings.
+    package var route: [String] = []
     package var checked: [String] = []
     package var unchecked: [String] = []
     package var notes: [String] = []
@@ -44,6 +46,7 @@ package struct SetupReport: Encodable, Sendable {
     package var lines: [String] {
         var lines = isDryRun ? plannedFileLines : changedFileLines
         lines += commands.map { (isDryRun ? "would " : "done: ") + $0 }
+        lines += route.map { "route: \($0)" }
         lines +=
             checked.map { "checked: \($0)" } + unchecked.map { "not checked: \($0)" }
             + notes.map { "note: \($0)" }
@@ -82,6 +85,7 @@ package struct SetupReport: Encodable, Sendable {
         try container.encode(changed, forKey: .changed)
         try container.encode(files, forKey: .files)
         try container.encode(commands, forKey: .commands)
+        try container.encode(route, forKey: .route)
         try container.encode(checked, forKey: .checked)
         try container.encode(unchecked, forKey: .unchecked)
         try container.encode(notes, forKey: .notes)

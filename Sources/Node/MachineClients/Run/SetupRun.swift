@@ -26,6 +26,8 @@ struct SetupRun {
         let plan = try planAfterReplacement()
         report.notes += plan.notes
         report.problems += plan.refusals
+        report.userProblems += plan.warnings
+        report.route = plan.route
         noteInput()
         if let authority = plan.dockerAuthority { machine.records.dockerAuthority = authority }
         var changes = FileChanges(plan, on: machine)
@@ -85,9 +87,9 @@ struct SetupRun {
             facts: machine.facts, dockerReadsHostsFiles: machine.docker?.readsHostsFiles ?? false)
     }
 
-    /// Below a root directory, no command applies.
+    /// Below a root directory, only the commands for the node apply.
     private mutating func run(_ command: PlannedCommand) throws {
-        guard machine.root.isLive else {
+        guard machine.root.isLive || command.isForNode else {
             return report.notes.append("on the running machine, \(command.summary)")
         }
         if !report.isDryRun {

@@ -59,6 +59,7 @@ package struct StoreHandover: Sendable {
     /// Withholds the private content of the store's previous owner, and restores that of the present one. An interrupted
     /// call can be repeated. Call it before the store is used.
     package func perform(in store: ChunkStore, logger: Logger) async throws {
+        await CachedSources.follow(configuration, in: store, logger: logger)
         guard let owner else { return }
         if let previous = record.owner, previous != owner {
             let isExposed = exposure(from: previous, to: owner)

@@ -18,6 +18,7 @@ package struct SecretPermissions {
     private static let prefixes = [
         "node.key", "identity.copy", "names.json", "run.json", "push-logins.json",
         "verified-credentials.json", "head-office.json", "completion.json", "store-owner.json",
+        "machine-route.json", "cached-sources.json",
         "audit.log", "history", "pins.json", "keep.json", "first-seen", "replaced-identity-", "left-cluster-",
     ]
     /// These can hold millions of files, so only the directories themselves are restricted.

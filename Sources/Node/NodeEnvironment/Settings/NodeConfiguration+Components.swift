@@ -123,6 +123,7 @@ extension NodeConfiguration {
         client.stallTimeout = upstream.stallTimeout
         client.proxies = secrets.proxies
         client.certificateAuthorities = upstream.forOwnSources.caFiles + tlsDirectory.authorityFiles
+        client.authorityText = machineRoute?.authorities ?? ""
         client.rate = { [rates = bandwidth.rates] in rates.rate(at: .now) }
         // A client node has little memory, so it uses the buffers of a slow link without being limited to its rate.
         if mode.isClientNode, bandwidth.rates == BandwidthSchedule() { client.rate = { 1 << 20 } }
@@ -157,6 +158,8 @@ extension NodeConfiguration {
         modules.responseTimeout = moduleResponseTimeout
         modules.fillLimit = go.fillLimit
         modules.databaseTimeout = go.sumDBWait
+        // Only go knows which of that proxy's modules a public database may learn of, and go verifies the others itself.
+        modules.consultsDatabases = !followsCompanyModuleProxy
         return modules
     }
 
@@ -204,7 +207,8 @@ extension NodeConfiguration {
             if database.parents.isEmpty,
                 settings.url == (try? UpstreamURL(parsing: "https://\(settings.name)"))
             {
-                database.relays = go.upstreams.upstreams.map { proxy in
+                database.prefersRelays = machineModuleProxies != nil
+                database.relays = moduleProxies.upstreams.map { proxy in
                     Upstream(base: proxy.base.appending("sumdb/\(settings.name)"), tls: proxy.tls)
                 }
             }

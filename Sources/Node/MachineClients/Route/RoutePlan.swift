@@ -1,0 +1,139 @@
+import NodeConfig
+import OCI
+import Support
+
+/// Decides what a node takes from the routes of its machine's clients (docs/reference/machine-route.md). It is a pure value.
+struct RoutePlan {
+    /// The settings that root has given to one client.
+    struct Client {
+        let kind: MachineClient
+        /// The proxy variables. They may contain a password.
+        var variables: [String: String] = [:]
+        /// The CAs of `SSL_CERT_FILE` and `SSL_CERT_DIR` that the system lacks, each as PEM.
+        var authorities: [String] = []
+        /// The registries for which the client can use the node.
+        var registries: [RegistryRoute] = []
+        var modules: ModuleRoute?
+    }
+
+    /// The node's file. It is empty if the node takes nothing.
+    private(set) var route = MachineRoute()
+    private(set) var decision: RouteDecision
+    private let clients: [Client]
+
+    /// - Parameters:
+    ///   - clients: in the order in which their settings count.
+    ///   - certificates: returns the certificates in a file, each as PEM.
+    init(_ clients: [Client], node: NodeRouting, hasPrivateModules: Bool, certificates: (String) -> [String])
+    {
+        self.clients = clients
+        decision = RouteDecision(node: node, hasPrivateModules: hasPrivateModules)
+        chooseProxy()
+        guard node.audience.followsMachineRoute else { return }
+        var seen: Set<RegistryHost> = []
+        for registry in clients.flatMap(\.registries).map(\.registry) where seen.insert(registry).inserted {
+            adoptMirrors(of: registry)
+            adoptAuthorities(of: registry, certificates)
+        }
+        adoptModuleProxies()
+        route.authorities = Set(clients.flatMap(\.authorities)).sorted().joined()
+    }
+
+    /// The clients that must pull a registry, or modules, without the node.
+    var bypassingClients: [MachineClient] {
+        clients.filter { client in
+            client.registries.contains { decision.obstacle(for: client.kind, on: $0) != nil }
+                || client.modules.map { !$0.proxies.isEmpty && decision.obstacle(on: $0) != nil } == true
+        }.map(\.kind)
+    }
+
+    // MARK: registries
+
+    private func routes(to registry: RegistryHost) -> [(client: MachineClient, route: RegistryRoute)] {
+        clients.flatMap { client in
+            client.registries.filter { $0.registry == registry }.map { (client.kind, $0) }
+        }
+    }
+
+    /// If the clients disagree, docker decides, because containerd and often skopeo are installed beside it unused. Without
+    /// docker, a mirror shows which client is in use.
+    private mutating func adoptMirrors(of registry: RegistryHost) {
+        let usable = routes(to: registry).filter {
+            $0.route.limitation == nil && decision.proxyConflicts[$0.client] == nil
+        }
+        let node = decision.node
+        let chosen: (client: MachineClient, route: RegistryRoute)?
+        if node.audience == .machineAtSite {
+            // These servers only stand in for the site while it is down.
+            chosen = usable.first {
+                !$0.route.isDirect && decision.obstacle(for: $0.client, on: $0.route) == nil
+            }
+        } else if node.sources.registries[registry.text] == nil {
+            chosen = usable.first { $0.client == .docker } ?? usable.first { !$0.route.isDirect }
+        } else {
+            chosen = nil
+        }
+        guard let chosen, !chosen.route.isDirect else { return }
+        route.registries[registry.text] = chosen.route.servers
+        guard node.audience == .machine else { return }
+        decision.registries[registry.text] = .init(client: chosen.client, sources: chosen.route.sources)
+    }
+
+    private mutating func adoptAuthorities(of registry: RegistryHost, _ certificates: (String) -> [String]) {
+        let served = routes(to: registry).filter { decision.obstacle(for: $0.client, on: $0.route) == nil }
+        let found = Set(served.flatMap(\.route.authorityFiles).flatMap(certificates))
+        guard !found.isEmpty else { return }
+        route.registries[registry.text, default: .init()].authorities = found.sorted().joined()
+    }
+
+    // MARK: modules
+
+    private mutating func adoptModuleProxies() {
+        guard let modules = clients.lazy.compactMap(\.modules).first, !modules.proxies.isEmpty,
+            modules.setting != ModuleRoute.standardProxy, modules.isPublic || !modules.hasLogin,
+            decision.proxyConflicts[.go] == nil
+        else { return }
+        if decision.node.audience == .machineAtSite {
+            if decision.obstacle(on: modules) == nil { route.moduleProxies = modules.setting }
+        } else if decision.node.sources.modules == nil {
+            route.moduleProxies = modules.setting
+            decision.moduleProxies = modules.setting
+        }
+    }
+
+    // MARK: the HTTP proxy
+
+    /// A client without a proxy conflicts with none, because a proxy changes no content.
+    private mutating func chooseProxy() {
+        let node = decision.node
+        guard !node.hasProxy else { return }
+        for client in clients {
+            func value(_ name: String) -> String? {
+                [name, name.lowercased()].compactMap { client.variables[$0] }.first { !$0.isEmpty }
+            }
+            guard value("HTTPS_PROXY") != nil else { continue }
+            let proxy = SavedProxy(ofClient: client.variables)
+            if let proxy, node.audience.followsMachineRoute, (route.proxy ?? proxy).origin == proxy.origin {
+                var merged = route.proxy ?? proxy
+                merged.merge(proxy)
+                route.proxy = merged
+            } else if !node.hasParent {
+                decision.proxyConflicts[client.kind] = .init(
+                    reason: conflict(with: proxy), exceptions: value("NO_PROXY") ?? "")
+            }
+        }
+    }
+
+    private func conflict(with proxy: SavedProxy?) -> String {
+        guard let proxy else { return "its HTTPS_PROXY is not an HTTP proxy, which the node would need" }
+        if let adopted = route.proxy {
+            return
+                "it has the proxy \(proxy.origin), and the node uses \(adopted.origin); give all clients the same proxy"
+        }
+        let login =
+            proxy.proxy()?.credential == nil
+            ? "" : " (with upstream.proxy_user and upstream.proxy_password_file)"
+        return "it has the proxy \(proxy.origin), and \(decision.audienceText)"
+            + decision.remedy("upstream.proxy = \(StringLiteral.quoted(proxy.origin))") + login
+    }
+}
