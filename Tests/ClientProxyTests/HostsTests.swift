@@ -13,6 +13,33 @@ import Testing
         #expect(changed.text(with: [:]) == Array(original.utf8))
     }
 
+    @Test(arguments: [
+        ("192.0.2.1\ta.test\t# kept by edgenode-hosts.service\n", ""),
+        ("192.0.2.1 a.test # kept by edgenode-hosts.service\r\n", ""),
+        ("  192.0.2.1   A.test#kept\tby  edgenode-hosts.service  \n", ""),
+        ("192.0.2.1 a.test # kept by edgenode-hosts.service, @60\n", ""),
+        ("192.0.2.1 removed.test # kept by edgenode-hosts.service\n", ""),
+        ("192.0.2.1 a.test b.test # kept by edgenode-hosts.service\n", ""),
+        ("192.0.2.1 git.test a.test # kept by edgenode-hosts.service\n", "192.0.2.1 git.test\n"),
+        ("192.0.2.1 a.test\n", "192.0.2.1 a.test\n"),
+        ("192.0.2.1 a.test # from DNS # edgenode\n", "192.0.2.1 a.test # from DNS # edgenode\n"),
+        ("# kept by edgenode-hosts.service\n", "# kept by edgenode-hosts.service\n"),
+    ])
+    func removesReformattedLines(line: String, rest: String) {
+        let (first, last) = ("127.0.0.1 localhost\n", "10.0.0.9\tprinter\n")
+        let entries = HostsEntries(
+            parsing: Array((first + line + last).utf8), registries: ["a.test", "b.test"])
+        #expect(String(decoding: entries.text(with: [:]), as: UTF8.self) == first + rest + last)
+    }
+
+    @Test func keepsAReformattedLineThatIsRightAndAppendsOthers() {
+        let text = "192.0.2.1\ta.test\t# kept by edgenode-hosts.service\n10.0.0.9\tprinter\n"
+        let changed = HostsEntries(parsing: Array(text.utf8)).text(with: [
+            "a.test": ["192.0.2.1"], "b.test": ["192.0.2.2"],
+        ])
+        #expect(changed == Array((text + "192.0.2.2 b.test # kept by edgenode-hosts.service\n").utf8))
+    }
+
     @Test func namesOfOtherLinesAreTheUsers() {
         let text = "10.0.0.1\tRegistry.Example alias # other.example\n#10.0.0.2 off.example\n"
         #expect(HostsEntries(parsing: Array(text.utf8)).otherNames == ["registry.example", "alias"])
@@ -40,40 +67,18 @@ import Testing
     }
 }
 
-@Suite struct LookupScheduleTests {
-    /// Returns the seconds of a week at which a lookup takes place. The first day is left out.
-    private func lookups(
-        of names: [String], outcome: LookupSchedule.Outcome, isUsed: (Int) -> Bool = { _ in false }
-    ) -> [Int] {
-        let start = ContinuousClock.now
-        var schedule = LookupSchedule()
-        var times: [Int] = []
-        for second in stride(from: 0, to: 8 * 86400, by: 60) {
-            let now = start + .seconds(second)
-            if isUsed(second) { schedule.noteUse(at: now) }
-            for name in schedule.takeDue(of: names, at: now) {
-                schedule.record(outcome, for: name, at: now)
-                if second >= 86400 { times.append(second) }
-            }
-        }
-        return times
+@Suite struct DockerCommandsTests {
+    @Test(arguments: [
+        ("pull -q app", true), ("--context default image pull app", true), ("run --rm app exec", true),
+        ("compose -f a.yaml up -d", true), ("ps", false), ("push app", false), ("login ghcr.io", false),
+        ("exec app npm run build", false),
+    ])
+    func recognizesCommandsThatMayPull(line: String, mayPull: Bool) {
+        #expect(DockerCommands.mayPull(line.split(separator: " ").map(String.init)) == mayPull)
     }
 
-    @Test(arguments: [["a"], ["a", "b", "c"]])
-    func anIdleMachineAsksAboutFourTimesADay(names: [String]) {
-        #expect((25...30).contains(lookups(of: names, outcome: .unchanged).count))
-    }
-
-    @Test(arguments: [LookupSchedule.Outcome.changed, .failed])
-    func changingOrUnknownAddressesAreAskedForEveryFiveMinutes(outcome: LookupSchedule.Outcome) {
-        #expect(lookups(of: ["a"], outcome: outcome).count == 7 * 288)
-    }
-
-    @Test func aUseCausesALookupAtOnce() {
-        #expect(lookups(of: ["a"], outcome: .unchanged) { $0 == 300_000 }.contains(300_000))
-    }
-
-    @Test func constantUseCausesALookupEveryFiveMinutes() {
-        #expect(lookups(of: ["a"], outcome: .unchanged) { _ in true }.count == 7 * 288)
+    @Test func findsTheRegistriesInTheArguments() {
+        #expect(
+            DockerCommands.hosts(in: ["pull", "a.test:5000/app:1", "b.test/x/y"]) == ["a.test", "b.test"])
     }
 }

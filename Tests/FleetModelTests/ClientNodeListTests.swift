@@ -93,6 +93,11 @@ import Testing
         var reply = SyncReply(to: report, sequence: 1, rollouts: [])
         reply.missingClientPages = .max
         #expect(try SyncReply(parsing: reply.encoded) == reply)
+        reply.missingClientPages = 0
+        reply.hasOutage = true
+        #expect(try SyncReply(parsing: reply.encoded) == reply)
+        // The session's placeholder is followed by no requests, no pages and the flag.
+        #expect(reply.encoded.suffix(3) == [0, 0, 1])
     }
 }
 

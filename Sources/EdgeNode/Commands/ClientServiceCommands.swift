@@ -35,21 +35,28 @@ struct ClientProxyCommand: ParsableCommand {
 struct ClientHostsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hosts",
-        abstract: "Keep the registries' addresses in /etc/hosts. systemd runs this command.",
+        abstract: "Enter the registries in /etc/hosts while the DNS is silent. systemd runs this command.",
         shouldDisplay: false)
 
-    @Flag(help: "Write the last known addresses and exit, without a lookup.") var saved = false
+    @Flag(help: "Write only the last known address of docker.io and exit, without a lookup.") var saved =
+        false
+    @Flag(help: "Remove all entries and exit.") var remove = false
 
     func run() async throws {
-        if saved {
-            var keeper = HostsKeeper { Terminal.printError($0) }
-            keeper.synchronize()
-            return
+        if saved || remove {
+            return try await StateFile.onThread { [remove] in
+                try HostsState.removeEntries(keepsDockerHub: !remove)
+            }
         }
         let signals = Signals.events()
         let thread = try Thread(name: "hosts") {
-            var keeper = HostsKeeper { Terminal.printError($0) }
-            keeper.run()
+            do {
+                var keeper = try HostsKeeper { Terminal.printError($0) }
+                ServiceManager(environment: ProcessInfo.processInfo.environment).ready()
+                keeper.run()
+            } catch {
+                Self.exit(withError: error)
+            }
         }
         thread.detach()
         _ = await signals.first { $0 == .stop }

@@ -1,3 +1,4 @@
+import ClientProxy
 import FleetModel
 import FoundationEssentials
 import Glibc
@@ -43,6 +44,7 @@ struct ReleaseProgram: Sendable {
     }
 
     private func runBlocking(_ environment: [String: String]) -> RunStatus? {
+        HostsSignals.announcePull()
         // A revision may name a registry that this machine's clients do not know until their next update, whose
         // failures the node reports. Its test pulls come last, and must not hold up the program for long.
         // The shell also joins both streams, so that the output keeps its order.

@@ -98,6 +98,10 @@ struct FleetComponents: Sendable {
         environment.publishClientSettings = { [configuration = serving.configuration] in
             await SetupPublisher.publishNow(configuration)
         }
+        environment.hasUnreachableUpstream = {
+            [upstreams = serving.upstreams, cluster = parts.persistent.cluster] in
+            upstreams.states(parentOutages: $0, cluster: cluster).contains { !$0.isHealthy }
+        }
         return environment
     }
 

@@ -255,7 +255,7 @@ package final class Node: Sendable {
                     await SetupPublisher.run(
                         logger: logger, changes: reloader.changes, configuration: { parts.configuration },
                         rolloutRegistries: { parts.rolloutRegistries },
-                        hasSuspects: { parts.bypasses.hasSuspects })
+                        hasSuspects: { parts.bypasses.hasSuspects }, hasOutage: { parts.hasOutage })
                 }
                 group.addTask { await parts.certificates.run() }
                 group.addTask { await parts.persistent.clientAuthority.run() }

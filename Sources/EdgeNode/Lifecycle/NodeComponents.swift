@@ -249,6 +249,7 @@ final class NodeComponents: Sendable {
     var rolloutRegistries: Set<String> {
         clients.neededRegistries.union(fleet.service.site.followedRegistries)
     }
+    var hasOutage: Bool { fleet.service.site.hasOutage }
     var names: NameLearner { persistent.names }
 
     func restoreTagsOfRollouts() async { await fleet.service.site.restoreTags() }

@@ -234,6 +234,11 @@ package final class SiteService: Sendable {
         return Dictionary(outages) { $0 ?? $1 }
     }
 
+    /// Whether this node cannot reach an upstream, or the site's node has said so to this client node.
+    package var hasOutage: Bool {
+        reporter.link.status.value.hasOutageAtSite || environment.value.hasUnreachableUpstream(parentOutages)
+    }
+
     // MARK: sealed requests of other sites
 
     /// The parents with a URL. Those that this node's last report has failed to reach come last.

@@ -48,6 +48,7 @@ struct ClientNodeSync {
         var reply = SyncReply(to: signed.report, sequence: row.report.sequence, rollouts: [])
         reply.profileHash = profile.hash
         reply.time = fleet.clock.undisputedTime
+        reply.hasOutage = fleet.site.hasOutage
         reply.offers = try await offers(for: row.report)
         guard outcome == .recorded else { return SyncResponder.binary(reply.encoded) }
 

@@ -7,7 +7,7 @@ import Support
 struct ClientSessionState: Sendable {
     /// Changes when the name table may have changed.
     let configuration: UInt64
-    /// Changes when a profile or a release may have changed, too.
+    /// Changes when a profile or a release may have changed, and with an outage.
     let hash: UInt64
 
     init(site: SiteService, replicator: FleetReplicator) {
@@ -15,6 +15,7 @@ struct ClientSessionState: Sendable {
         var hasher = Hasher()
         hasher.combine(configuration)
         hasher.combine(site.environment.value.node.clientProfileChanges.value)
+        hasher.combine(site.hasOutage)
         for name in site.library.lists.value.keys.sorted() {
             // No revision has the ID 0, so this is the offer to a client node that waits for the window.
             guard let offer = site.releaseOffer(of: name, clientRevision: 0) else { continue }

@@ -18,6 +18,8 @@ package struct SyncReply: Sendable, Equatable {
     package var diagnostics: [[UInt8]] = []
     /// The pages of the report's list of client nodes that the sender lacks, with one bit for each.
     package var missingClientPages: UInt64 = 0
+    /// Whether the sender cannot reach an upstream. Only client nodes are told.
+    package var hasOutage = false
 
     /// Takes the place of a missing session if further fields follow.
     private static let noSession = PollSession(
@@ -43,14 +45,15 @@ package struct SyncReply: Sendable, Equatable {
         }
         writer.writeOptional(time)
         writer.writeBlock(profileHash ?? [])
-        let continues = !diagnostics.isEmpty || missingClientPages != 0
+        let continues = !diagnostics.isEmpty || missingClientPages != 0 || hasOutage
         let session = continues ? session ?? Self.noSession : session
         if !wanted.isEmpty || session != nil { writer.writeNumber(wanted.count) }
         for name in wanted { writer.writeText(name) }
         session?.write(to: &writer)
         if continues { writer.writeNumber(diagnostics.count) }
         for request in diagnostics { writer.writeBlock(request) }
-        if missingClientPages != 0 { writer.writeNumber(missingClientPages) }
+        if missingClientPages != 0 || hasOutage { writer.writeNumber(missingClientPages) }
+        if hasOutage { writer.writeNumber(1) }
         return writer.bytes
     }
 
@@ -79,5 +82,6 @@ package struct SyncReply: Sendable, Equatable {
             diagnostics.append(Array(try reader.readBlock(limit: DiagnosticRequest.byteLimit)))
         }
         if !reader.isAtEnd { missingClientPages = try reader.readNumber() }
+        if !reader.isAtEnd { hasOutage = try reader.readNumber() & 1 != 0 }
     }
 }

@@ -57,6 +57,7 @@ package struct LinkPlan: Sendable {
         status.settings = trial.report
         status.restart = trial.restartStatus
         status.acceptedReports = acceptedReports
+        status.hasOutageAtSite = uplinks.values.contains(where: \.hasOutage)
         status.rejections = rejections.byName
         for (uplink, plan) in uplinks {
             status.contacts[uplink] = plan.contact

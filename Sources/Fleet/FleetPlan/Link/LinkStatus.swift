@@ -34,6 +34,8 @@ package struct LinkStatus: Sendable, Equatable {
     package var settings: SettingsReport?
     /// A node whose link has not started yet may be in the middle of a restart.
     package var restart = RestartStatus(.restarting)
+    /// Whether the last reply to this client node has said that the site cannot reach an upstream.
+    package var hasOutageAtSite = false
     package var acceptedReports = 0
     package var problems: [Problem] = []
 

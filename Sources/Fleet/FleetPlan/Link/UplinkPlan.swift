@@ -97,6 +97,7 @@ struct UplinkPlan: Sendable {
     var contact: LinkStatus.Contact? { retries.contact }
     var problem: Problem? { retries.problem }
     var profileHash: [UInt8]? { accepted?.reply.profileHash }
+    var hasOutage: Bool { accepted?.reply.hasOutage == true }
     var announcesNames: Bool { namesVersion != nil }
 
     /// Only enrolled nodes, whose replies have the hash of a profile, share a session.

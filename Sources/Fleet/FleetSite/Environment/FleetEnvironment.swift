@@ -114,6 +114,8 @@ package struct FleetEnvironment: Sendable {
     let hasOwnSigners: Bool
     /// Saves the registries and modules that `edgenode clients update` gives to this machine's clients.
     package var publishClientSettings: @Sendable () async -> Void = {}
+    /// Returns whether an upstream or a parent is down, given `SiteService.parentOutages`.
+    package var hasUnreachableUpstream: @Sendable ([String: String?]) -> Bool = { _ in false }
 
     package init(
         _ configuration: NodeConfiguration, name: String, node: any FleetNode, prefetcher: Prefetcher,

@@ -7,8 +7,10 @@ import Upstream
 enum CurrentAddresses {
     enum Answer: Equatable {
         case found([NetworkAddress])
-        /// The name has no address, or this machine has no way to ask past /etc/hosts.
+        /// The name has no address.
         case none
+        /// This machine has no way to ask past /etc/hosts.
+        case unavailable
         /// The DNS does not answer.
         case failed
     }
@@ -30,15 +32,6 @@ enum CurrentAddresses {
     private static let ignoresHostsFile = 1 << 11
     private static let nameError = 3
 
-    /// Returns the addresses that a program would get without the entries of `edgenode-hosts.service`. If the DNS does
-    /// not answer, it returns those of the entries.
-    static func of(_ host: String) -> [NetworkAddress] {
-        guard (try? HostsEntries.read())?.own[host] != nil, case .found(let addresses) = ask(for: host) else {
-            return SystemHostResolver.lookUp(host)
-        }
-        return addresses
-    }
-
     /// - Parameter name: a valid DNS name.
     static func ask(for name: String) -> Answer {
         if let address = try? SocketAddress(unixDomainSocketPath: resolvedSocket),
@@ -46,7 +39,7 @@ enum CurrentAddresses {
         {
             return askResolved(for: name, through: socket)
         }
-        guard !usesLocalServer((try? TextFile("/etc/resolv.conf").text) ?? "") else { return .none }
+        guard !usesLocalServer((try? TextFile("/etc/resolv.conf").text) ?? "") else { return .unavailable }
         // An absolute name matches no line of /etc/hosts.
         let result = SystemHostResolver.resolve(name + ".")
         if !result.addresses.isEmpty { return .found(result.addresses) }

@@ -1,30 +1,60 @@
 import Glibc
 import Support
 import Synchronization
-import Upstream
 
-/// Keeps the current addresses of the site's registries in /etc/hosts. The docker command and dockerd resolve a registry's
-/// name before each pull, even with a proxy, and would otherwise wait for a DNS server behind a dead link
-/// (Sources/Node/client-nodes.md).
+/// Gives the registries entries in /etc/hosts while docker would otherwise wait for a silent DNS server
+/// (Sources/Node/client-nodes.md, "Entries in /etc/hosts"). It passes events to a `HostsPlan`, and carries out its decisions.
 package struct HostsKeeper {
-    package static let stateDirectory = "/var/lib/edgenode-hosts"
-    /// The last known addresses, for a start without the link.
-    private static let savedAddresses = StateFile(stateDirectory + "/addresses.json")
-    private static let pause = Duration.seconds(5)
-    /// dockerd 20.10 to 27 resolves this name, but nothing pulls from it, so its changing addresses do not matter.
-    private static let dockerHub = "docker.io"
+    private enum Event {
+        case command(DockerCommands.Command)
+        case signals(Set<String>)
+        case answer(HostsPlan.Answer, HostsPlan.Lookup, at: ContinuousClock.Instant)
+    }
+
+    /// The longest time between two steps, each of which notices changed files.
+    private static let idlePause = Duration.seconds(5)
+    private static let waitingPause = Duration.milliseconds(200)
+    private static let holdingPause = Duration.milliseconds(10)
+    /// docker may have read /etc/hosts for a container whose copy it has not written yet.
+    private static let copyDelay = Duration.seconds(1)
+    /// Limits the work that a local user can cause with signals, in microseconds.
+    private static let signalPause: UInt32 = 50_000
     /// Whether the entries have been removed for good. It also serializes the changes of the file.
     private static let isStopped = Mutex(false)
 
     private let log: (String) -> Void
-    private let watcher = inotify_init1(Int32(IN_NONBLOCK | IN_CLOEXEC))
-    private var schedule = LookupSchedule()
-    private var addresses: [String: [String]]
+    private let inbox = Monitor<[Event]>([])
+    private let programs: OpenWatch
+    private var plan = HostsPlan(addresses: HostsState.addresses, at: .now)
+    private var file = HostsFile()
+    private var settings: ProxySettings?
+    private var settingsStamp: String?
+    private var savedAddresses: [String: [String]]
+    private var commands: [pid_t] = []
+    private var copiesDue: ContinuousClock.Instant? = .now
     private var lastFailure: String?
 
-    package init(log: @escaping (String) -> Void) {
+    /// Starts to watch, and removes the entries that an earlier run has left. Blocks.
+    package init(log: @escaping (String) -> Void) throws {
         self.log = log
-        addresses = (try? Self.savedAddresses.read([String: [String]].self)) ?? [:]
+        savedAddresses = plan.addresses
+        programs = try OpenWatch(DockerCommands.programs)
+        let signals = try OpenWatch([HostsSignals.directory])
+        try Thread(name: "commands") { [inbox, programs] in
+            var commands = DockerCommands()
+            while true {
+                _ = programs.next()
+                commands.search { command in inbox.update { $0.append(.command(command)) } }
+            }
+        }.detach()
+        try Thread(name: "signals") { [inbox] in
+            while true {
+                let names = signals.next()
+                inbox.update { $0.append(.signals(names)) }
+                usleep(Self.signalPause)
+            }
+        }.detach()
+        step([])
     }
 
     /// Removes the entries, and keeps `run` from writing them again. A unit that is masked while it runs loses its
@@ -32,91 +62,127 @@ package struct HostsKeeper {
     package static func stop() throws {
         try isStopped.withLock { isStopped in
             isStopped = true
-            let entries = try HostsEntries.read()
-            if !entries.own.isEmpty { try replaceFile(with: entries.text(with: [:])) }
+            try HostsState.removeEntries()
         }
     }
 
     /// Blocks until the process ends.
     package mutating func run() -> Never {
         while true {
-            let names = synchronize()
-            for name in schedule.takeDue(of: names, at: .now) {
-                lookUp(name)
-                synchronize()
+            let deadline = monotonicNanoseconds() + UInt64(pause / .nanoseconds(1))
+            let events: [Event] = inbox.wait { events in
+                guard !events.isEmpty || monotonicNanoseconds() >= deadline else { return .until(deadline) }
+                return .done(exchange(&events, with: []))
             }
-            // Without a watch, only frequent lookups keep the entries current.
-            if waitForUse() ?? true { schedule.noteUse(at: .now) }
+            step(events)
         }
     }
 
-    private mutating func lookUp(_ name: String) {
-        let previous = addresses[name]
-        switch CurrentAddresses.ask(for: name) {
-        case .failed: return schedule.record(.failed, for: name, at: .now)
-        case .none: addresses[name] = nil
-        case .found(let found):
-            // docker treats a registry on loopback as insecure.
-            let texts = found.filter { !$0.isLoopback }.compactMap { $0.socketAddress(port: 0)?.ipAddress }
-            addresses[name] = texts.isEmpty ? nil : Set(texts).sorted()
-        }
-        let isChanged = addresses[name] != previous
-        schedule.record(isChanged && name != Self.dockerHub ? .changed : .unchanged, for: name, at: .now)
-        guard isChanged else { return }
-        do { try Self.savedAddresses.write(JSONCoding.encode(addresses)) } catch { report("\(error)") }
+    private var pause: Duration {
+        if plan.isHolding(at: .now) { return Self.holdingPause }
+        return plan.isWaiting || copiesDue != nil ? Self.waitingPause : Self.idlePause
     }
 
-    /// Writes the known addresses to /etc/hosts, unless it has them. Blocks.
-    /// - Returns: the names to keep, which are those that have no entry of the user.
-    @discardableResult
-    package mutating func synchronize() -> [String] {
+    private mutating func step(_ events: [Event]) {
+        configure()
+        for event in events { take(event) }
+        if !commands.contains(where: DockerCommands.isRunning) || !plan.isHolding(at: .now) {
+            commands = []
+            plan.endPull()
+        }
+        let now = ContinuousClock.now
+        let lookups = plan.takeLookups(at: now)
+        // A command that has just started leaves little time, so the file comes first.
+        publish(plan.entries(at: now), isUnconfirmed: plan.awaitsConfirmation(at: now))
+        for lookup in lookups { start(lookup) }
+        programs.renew()
+        // This reads the changed file before the next command needs it.
+        _ = try? file.read()
+        guard plan.addresses != savedAddresses, !plan.awaitsConfirmation(at: now) else { return }
+        savedAddresses = plan.addresses
+        do { try HostsState.save(savedAddresses) } catch { report("\(error)") }
+    }
+
+    /// Names with an entry of the user are left alone.
+    private mutating func configure() {
+        let stamp = ProxySettings.Restart.stamp(of: ProxySettings.path)
+        if stamp != settingsStamp {
+            settingsStamp = stamp
+            settings = ProxySettings.read(from: ProxySettings.path)
+            file.registries.formUnion((settings?.hostNames ?? []) + plan.addresses.keys)
+            HostsSignals.prepare(registries: file.registries)
+        }
+        // `publish` reports a file that cannot be read.
+        let users = (try? file.read())?.otherNames ?? []
+        plan.configure(
+            expected: (settings?.offlineHosts ?? []).filter { !users.contains($0) },
+            others: (settings?.outageHosts ?? []).filter { !users.contains($0) })
+    }
+
+    private mutating func take(_ event: Event) {
+        switch event {
+        case .command(let command):
+            commands.append(command.process)
+            for host in command.hosts { plan.noteUse(of: host, at: .now) }
+            plan.startPull(at: .now)
+        case .answer(let answer, let lookup, let time):
+            plan.record(answer, to: lookup, at: time)
+        case .signals(let names):
+            for name in names.sorted() {
+                switch name {
+                case HostsSignals.outage: plan.reportOutage(at: .now)
+                case HostsSignals.pull: plan.startPull(at: .now)
+                default: plan.noteUse(of: name, at: .now)
+                }
+            }
+        }
+    }
+
+    private mutating func publish(_ entries: [String: [String]], isUnconfirmed: Bool) {
+        if isUnconfirmed { HostsSignals.setUnconfirmed(true) }
         do {
-            let entries = try HostsEntries.read()
-            let wanted = ProxySettings.read(from: ProxySettings.path)?.offlineHosts ?? []
-            let names = wanted.filter { !entries.otherNames.contains($0) }
-            let own = addresses.filter { names.contains($0.key) }
             try Self.isStopped.withLock { isStopped in
-                if !isStopped, own != entries.own { try Self.replaceFile(with: entries.text(with: own)) }
+                guard !isStopped else { return }
+                if try file.write(entries) { copiesDue = .now + Self.copyDelay }
+                guard let due = copiesDue, .now >= due, !isUnconfirmed else { return }
+                HostsState.cleanCopies(keeping: entries, settings: settings)
+                copiesDue = nil
             }
-            return names
         } catch {
+            copiesDue = nil
             report("\(error)")
-            return []
         }
+        if !isUnconfirmed { HostsSignals.setUnconfirmed(false) }
     }
 
-    /// Keeps the file's mode, and a symbolic link to it.
-    private static func replaceFile(with text: [UInt8]) throws {
-        var status = stat()
-        guard stat(HostsEntries.path, &status) == 0, let resolved = realpath(HostsEntries.path, nil) else {
-            throw TextFileError.unreadable(HostsEntries.path, code: errno)
+    private mutating func start(_ lookup: HostsPlan.Lookup) {
+        do {
+            try Thread(name: "lookup") { [inbox] in
+                let answer = HostsPlan.Answer(CurrentAddresses.ask(for: lookup.name))
+                inbox.update { $0.append(.answer(answer, lookup, at: .now)) }
+            }.detach()
+        } catch {
+            plan.record(.failed, to: lookup, at: lookup.start)
+            report("\(error)")
         }
-        defer { free(resolved) }
-        let path = String(cString: resolved)
-        let file = try AtomicFile(path, mode: 0o644, temporarySuffix: ".edgenode")
-        fchmod(file.descriptor, status.st_mode & 0o777)
-        let code = text.withUnsafeBytes { writeAll($0, to: file.descriptor) }
-        guard code == 0 else {
-            throw CommandFailure(.cannotCreate, "cannot write \(path): \(ErrorMessage.system(code))")
-        }
-        try file.commit()
-    }
-
-    /// Sleeps, and returns whether another program has opened /etc/hosts meanwhile, or nil if that cannot be watched.
-    private func waitForUse() -> Bool? {
-        // The file may have been replaced, and this process has opened it too.
-        let isWatched = inotify_add_watch(watcher, HostsEntries.path, UInt32(IN_OPEN)) >= 0
-        var discarded = [UInt8](repeating: 0, count: 4096)
-        while read(watcher, &discarded, discarded.count) > 0 {}
-        var events = [pollfd(fd: watcher, events: Int16(POLLIN), revents: 0)]
-        let isUsed = StreamSocket.wait(for: &events, until: .now + Self.pause)
-        // This limits the work on a machine that resolves names all the time.
-        if isUsed { usleep(200_000) }
-        return isWatched ? isUsed : nil
     }
 
     private mutating func report(_ failure: String) {
         if failure != lastFailure { log(failure) }
         lastFailure = failure
+    }
+}
+
+extension HostsPlan.Answer {
+    init(_ answer: CurrentAddresses.Answer) {
+        switch answer {
+        case .failed: self = .failed
+        case .unavailable: self = .unsuitable
+        case .none: self = .addresses([])
+        // docker treats a registry on loopback as insecure, which an outdated entry must never cause.
+        case .found(let found) where found.contains(where: \.isLoopback): self = .unsuitable
+        case .found(let found):
+            self = .addresses(Set(found.compactMap { $0.socketAddress(port: 0)?.ipAddress }).sorted())
+        }
     }
 }

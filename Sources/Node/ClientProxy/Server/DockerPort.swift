@@ -49,6 +49,7 @@ struct DockerPort: Sendable {
         guard let target = Self.target(ofRequest: head) else {
             return refuse("405 Only CONNECT is supported")
         }
+        if caller == .root { HostsSignals.noteUse(of: target.host) }
         do throws(StreamSocket.Failure) {
             if caller == .root, let settings, isTunneled(target, settings),
                 let server = node.openTunnel(to: target, settings, secret: secret)
@@ -102,7 +103,7 @@ struct DockerPort: Sendable {
     {
         let proxy = proxy(for: target)
         let next = proxy?.origin ?? target
-        let addresses = CurrentAddresses.of(next.host).compactMap { $0.socketAddress(port: next.port) }
+        let addresses = SystemHostResolver.lookUp(next.host).compactMap { $0.socketAddress(port: next.port) }
         let server = try StreamSocket.connect(to: addresses, until: .now + Self.timeout)
         if let proxy {
             // Its response reaches the client unchanged.

@@ -72,7 +72,6 @@ package final class ProxyServer: Sendable {
         guard let client = accepted else { return }
         let settings = ProxySettings.read(from: files.settings)
         if listener == Self.mirrorListener {
-            HostsEntries.noteUse()
             let user = client.peerOwner
             let pools: [Pool] = user == 0 ? [.mirror(user)] : [.mirror(user), .mirrorOfUsers]
             start(in: pools) { [mirror] in mirror.serve(client, of: user, settings) }
@@ -103,6 +102,7 @@ package final class ProxyServer: Sendable {
         }
         guard hasRoom else { return release() }
         let thread = try? Thread(name: "proxy") {
+            HostsSignals.waitForConfirmation()
             work()
             release()
         }

@@ -8,6 +8,7 @@ package struct ProxySettings: Codable, Equatable, Sendable {
     package static let path = directory + "/settings.json"
     /// The `host:port` of the site's nodes, one on each line, if the machine has had a relay since it started.
     package static let relayNodesPath = "/run/edgenode-proxy.nodes"
+    package static let defaultDockerRoot = "/var/lib/docker"
     /// The address of the second socket of `edgenode-proxy.socket`.
     package static let dockerProxyURL = "http://127.0.0.1:4899"
 
@@ -21,8 +22,12 @@ package struct ProxySettings: Codable, Equatable, Sendable {
     package var restart: Restart?
     /// The networks among dockerd's insecure registries.
     package var insecureNetworks: [String] = []
-    /// The host names whose addresses are kept in /etc/hosts.
+    /// The host names that docker must resolve at once, even if nobody has noticed that the DNS is silent.
     package var offlineHosts: [String] = []
+    /// The host names of the other registries, which get an entry in /etc/hosts after a first use or in a known outage.
+    package var outageHosts: [String]?
+    /// dockerd's `data-root`, unless it is the default.
+    package var dockerRoot: String?
     /// Nil unless the site has private modules.
     package var go: ModuleFallback?
 
@@ -30,6 +35,9 @@ package struct ProxySettings: Codable, Equatable, Sendable {
         self.node = node
         self.nodeUser = nodeUser
     }
+
+    /// All names that can get an entry in /etc/hosts.
+    package var hostNames: [String] { offlineHosts + (outageHosts ?? []) }
 
     /// Returns nil if the file is missing or unusable. Blocks.
     package static func read(from path: String) -> ProxySettings? {

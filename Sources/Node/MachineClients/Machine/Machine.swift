@@ -59,6 +59,11 @@ package final class Machine {
         return candidates.first { $0.hasPrefix("/") && root.status(of: $0).map(Self.isProgram) == true }
     }
 
+    /// Returns a word such as `enabled`, `disabled` or `masked`.
+    func fileState(ofUnit unit: String) -> String {
+        TextDecoding.trimmed((try? systemctl("show", "--value", "--property=UnitFileState", unit)) ?? "")
+    }
+
     var searchPath: String {
         let inherited = root.isLive ? getenv("PATH").map { [String(cString: $0)] } ?? [] : []
         return (inherited + Self.programDirectories).joined(separator: ":")

@@ -10,9 +10,10 @@ struct ProxyRemoval {
 
     /// Blocks.
     func add(to plan: inout ClientPlan) {
+        HostsServiceSetup(machine: machine).addCleanup(to: &plan)
         let isSetUp = machine.root.exists(ProxySettings.directory) || machine.isActive(ProxySetup.socket)
         guard machine.hasSystemd, isSetUp else { return }
-        let units = [ProxySetup.watcher, ProxySetup.hostsService, ProxySetup.socket].joined(separator: ", ")
+        let units = [ProxySetup.watcher, HostsServiceSetup.unit, ProxySetup.socket].joined(separator: ", ")
         let keepsPort = isUsedByDaemon
         plan.commands.append(
             PlannedCommand("disable \(units)", .afterFiles) { _ in try remove(keepsPort: keepsPort) })
@@ -31,7 +32,7 @@ struct ProxyRemoval {
 
     private func remove(keepsPort: Bool) throws {
         // A masked unit cannot be disabled.
-        for unit in [ProxySetup.watcher, ProxySetup.hostsService] {
+        for unit in [ProxySetup.watcher, HostsServiceSetup.unit] {
             _ = try? machine.systemctl("disable", "--now", unit)
         }
         for path in [DockerProxySetup.environmentFile, DockerDaemon.settingsPath] {
@@ -51,7 +52,7 @@ struct ProxyRemoval {
             try stop()
         }
         if !machine.dataDirectory.isEmpty { unlink(DockerProxySettings.path(in: machine.dataDirectory)) }
-        for path in [ProxySettings.directory, ProxySettings.relayNodesPath, HostsKeeper.stateDirectory] {
+        for path in [ProxySettings.directory, ProxySettings.relayNodesPath, HostsState.directory] {
             try? FileManager.default.removeItem(atPath: path)
         }
     }

@@ -1,8 +1,6 @@
-import Certificates
 import ClientProxy
 import Glibc
 import NodeConfig
-import OCI
 import Support
 import Upstream
 
@@ -11,9 +9,7 @@ struct ProxySetup {
     static let socket = "edgenode-proxy.socket"
     static let service = "edgenode-proxy.service"
     static let watcher = "edgenode-clients.path"
-    static let hostsService = "edgenode-hosts.service"
     private static let watcherDropIn = "/etc/systemd/system/\(watcher).d/paths.conf"
-    private static let offlineHostLimit = 16
 
     let machine: Machine
     let moduleFallback: ModuleFallback?
@@ -40,7 +36,8 @@ struct ProxySetup {
         let text = String(decoding: (try? JSONCoding.encode(settings)) ?? [], as: UTF8.self)
         plan.edit(ProxySettings.path, .whole(text + "\n"), for: owner)
         plan.edit(Self.watcherDropIn, .whole(watchedPaths()), for: owner)
-        addUnits(keepsHosts: !settings.offlineHosts.isEmpty, to: &plan)
+        addUnits(to: &plan)
+        HostsServiceSetup(machine: machine).addCommands(for: settings, to: &plan)
     }
 
     private var nodeUser: uid_t {
@@ -67,8 +64,7 @@ struct ProxySetup {
         settings.tunnels = proxy.tunnels.map(\.text).filter { proxy.restart?.tunnels.contains($0) != true }
         settings.restart = proxy.restart
         settings.insecureNetworks = proxy.insecureNetworks
-        settings.offlineHosts = offlineHosts(
-            of: docker.usesHostsFiles ? machine.facts.registries : proxy.tunnels)
+        HostsServiceSetup(machine: machine).addNames(for: docker, tunnels: proxy.tunnels, to: &settings)
         // Unlike the plan's files, this one is private and stays out of the records and of a dry run's output.
         let secrets = Array(ServiceEnvironment.file(with: proxy.secrets.environment).utf8)
         guard secrets != (try machine.root.read(ProxySecrets.path)) else { return }
@@ -78,27 +74,6 @@ struct ProxySetup {
                 try AtomicFile.write(secrets, to: ProxySecrets.path)
                 try machine.systemctl("try-restart", Self.service)
             })
-    }
-
-    /// Every node offers the built-in registries, so those count only if a rollout uses them.
-    private func offlineHosts(of registries: [RegistryHost]) -> [String] {
-        let builtIn = Set(PublicRegistries.all.flatMap { [$0.upstream.host] + $0.upstream.aliases })
-        let needed = registries.filter {
-            $0 != .dockerHub && machine.facts.rolloutRegistries?.contains($0.text) == true
-        }
-        let hosts = (needed + registries.filter { !builtIn.contains($0) })
-            .compactMap { UpstreamOrigin(authority: $0.text).flatMap { HostName($0.host) } }
-        // A name without a dot depends on the resolver's search list.
-        let names = hosts.filter { !$0.isAddress && $0.description.contains(".") }.map(\.description)
-        return Set(
-            names.prefix(Self.offlineHostLimit) + (resolvesDockerHub ? [RegistryHost.dockerHub.text] : [])
-        ).sorted()
-    }
-
-    /// Whether dockerd looks up the name `docker.io` before it asks its mirror.
-    private var resolvesDockerHub: Bool {
-        let version = (try? machine.run(["dockerd", "--version"], within: .seconds(30))) ?? ""
-        return (20...27).contains(version.split { !$0.isNumber }.first.flatMap { Int($0) } ?? 0)
     }
 
     /// The node and each `hosts.toml` must learn at once of a CA that the user adds. systemd does not watch subdirectories.
@@ -124,7 +99,7 @@ struct ProxySetup {
         return paths
     }
 
-    private func addUnits(keepsHosts: Bool, to plan: inout ClientPlan) {
+    private func addUnits(to plan: inout ClientPlan) {
         if !isInUse(Self.socket) {
             plan.commands.append(
                 PlannedCommand("enable \(Self.socket)", .beforeFiles, perform: Self.startSocket))
@@ -141,25 +116,11 @@ struct ProxySetup {
                     try $0.systemctl("enable", "--now", Self.watcher)
                 })
         }
-        // The user turns the service off by masking it.
-        guard keepsHosts, state(of: Self.hostsService) == "disabled" else { return }
-        plan.commands.append(
-            PlannedCommand(
-                "enable \(Self.hostsService), which keeps the registries' addresses in /etc/hosts",
-                .afterFiles
-            ) {
-                try $0.systemctl("enable", Self.hostsService)
-                // Starting it would also start a node that the user has stopped.
-                if $0.isActive("edgenode.service") { try $0.systemctl("start", Self.hostsService) }
-            })
     }
 
-    private func state(of unit: String) -> String {
-        TextDecoding.trimmed(
-            (try? machine.systemctl("show", "--value", "--property=UnitFileState", unit)) ?? "")
+    private func isInUse(_ unit: String) -> Bool {
+        machine.fileState(ofUnit: unit) == "enabled" && machine.isActive(unit)
     }
-
-    private func isInUse(_ unit: String) -> Bool { state(of: unit) == "enabled" && machine.isActive(unit) }
 
     private static func startSocket(on machine: Machine) throws {
         try ScriptRelay.replaceTemporary(on: machine) {

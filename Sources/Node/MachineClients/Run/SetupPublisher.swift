@@ -1,4 +1,5 @@
 import ClientConfig
+import ClientProxy
 import Glibc
 import Logging
 import NodeConfig
@@ -32,9 +33,11 @@ package struct SetupPublisher {
     ///   - changes: increases when the configuration has changed, which starts the next poll at once.
     ///   - rolloutRegistries: returns the registries of the active rollouts.
     ///   - hasSuspects: returns whether pulls keep failing, so that the update should try the clients' own routes.
+    ///   - hasOutage: returns whether the node or its site cannot reach an upstream.
     package static func run(
         logger: Logger, changes: Watched<Int>, configuration: @Sendable () -> NodeConfiguration,
-        rolloutRegistries: @Sendable () -> Set<String>, hasSuspects: @Sendable () -> Bool
+        rolloutRegistries: @Sendable () -> Set<String>, hasSuspects: @Sendable () -> Bool,
+        hasOutage: @Sendable () -> Bool
     ) async {
         var publisher = SetupPublisher(dataDirectory: configuration().node.dataDirectory, logger: logger)
         let resultFile = "\(publisher.dataDirectory)/\(SetupResult.fileName)"
@@ -44,6 +47,7 @@ package struct SetupPublisher {
                 logger.problems.set(Problem(.localClientsOutdated, ["reason": "\(error)"]), for: source)
             }
             if publisher.isConfigured {
+                if hasOutage() { try? await StateFile.onThread(HostsSignals.reportOutage) }
                 _ = try? await changes.wait(within: PeriodicTask.timeout(pollInterval)) { $0 != seen }
                 return Duration.zero
             }

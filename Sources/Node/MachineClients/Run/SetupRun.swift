@@ -1,3 +1,4 @@
+import ClientProxy
 import Glibc
 import Problems
 import Support
@@ -128,11 +129,12 @@ struct SetupRun {
         }
     }
 
-    /// An update may run during an outage, in which dockerd waits for the DNS. If one registry has an entry in
-    /// `/etc/hosts`, it therefore stands for those that have none.
+    /// An update may run during an outage, in which dockerd waits for the DNS. If one registry has or gets an entry
+    /// in `/etc/hosts`, it therefore stands for the others.
     private func withoutLookups(_ checks: [ClientPlan.Check]) -> [ClientPlan.Check] {
         let hosts = String(decoding: (try? machine.root.read("/etc/hosts")) ?? [], as: UTF8.self)
-        let names = Set(hosts.split(whereSeparator: \.isWhitespace))
+        let names = Set(
+            hosts.split(whereSeparator: \.isWhitespace) + HostsState.addresses.keys.map { $0[...] })
         func needsLookup(_ check: ClientPlan.Check) -> Bool {
             guard check.client == .docker, let registry = check.registry else { return false }
             return !names.contains(registry.text.prefix { $0 != ":" })

@@ -1,0 +1,273 @@
+/// Decides which registries have an entry in /etc/hosts, and when their names are looked up
+/// (Sources/Node/client-nodes.md, "Entries in /etc/hosts").
+///
+/// Pass it the events, start the lookups that `takeLookups` returns, and write `entries`.
+struct HostsPlan {
+    typealias Instant = ContinuousClock.Instant
+
+    struct Lookup: Equatable {
+        let name: String
+        let start: Instant
+    }
+
+    enum Answer: Equatable {
+        /// The list is empty if the name does not exist.
+        case addresses([String])
+        /// The name must not get an entry.
+        case unsuitable
+        case failed
+    }
+
+    private struct Name {
+        /// Whether the name is looked up before docker has used it.
+        var isExpected = false
+        /// Whether docker has used it since the start.
+        var isUsed = false
+        var isDue = false
+        var asked: Instant?
+        /// The start of the oldest lookup without a response.
+        var waitingSince: Instant?
+        var hasTimedOut = false
+        /// The results of lookups that have started before this time are outdated.
+        var settled: Instant?
+        /// The number of failed lookups since the last answer.
+        var failures = 0
+        /// Whether a pull has started since the last response.
+        var isUnconfirmed = false
+
+        func isOverdue(at now: Instant) -> Bool {
+            waitingSince.map { now >= $0 + HostsPlan.responseTimeout } ?? false
+        }
+
+        mutating func settle(at now: Instant) {
+            waitingSince = nil
+            hasTimedOut = false
+            isUnconfirmed = false
+            settled = now
+        }
+    }
+
+    /// The address of a name whose real one is unknown. Connections to it fail at once.
+    static let placeholder = "255.255.255.255"
+    /// dockerd 20.10 to 27 resolves this name, but nothing pulls from it, so its entry stays.
+    static let dockerHub = "docker.io"
+    /// The DNS counts as silent for a name whose lookup takes longer.
+    static let responseTimeout = Duration.seconds(1)
+    /// How long confirmed entries stay while the docker command runs. dockerd caches the file for five seconds, so
+    /// it must see them even if the link only fails before the next pull.
+    static let holdTime = Duration.seconds(2)
+    /// The time between two attempts to reach a silent DNS.
+    static let probeInterval = Duration.seconds(3)
+    /// The entries and the probes end this long after the last pull or report of an outage.
+    static let demandTime = Duration.seconds(600)
+    /// An idle machine makes one lookup in this time, however many names it has.
+    static let idleInterval = Duration.seconds(12 * 3600)
+    private static let useInterval = Duration.seconds(10)
+    private static let firstRetry = Duration.seconds(5)
+    private static let slowRetry = Duration.seconds(300)
+    /// A report after a longer pause is that of a new outage.
+    private static let reportTime = Duration.seconds(10)
+    /// Each lookup blocks a thread.
+    private static let lookupLimit = 256
+
+    /// The last answers for the names that are expected or have been used. They outlast a reboot.
+    private(set) var addresses: [String: [String]]
+    private var names: [String: Name] = [:]
+    private var runningLookups = 0
+    private var lastDemand: Instant
+    private var lastProbe: Instant?
+    private var pullStart: Instant?
+    private var outage: (start: Instant, lastReport: Instant, nextCheck: Instant)?
+
+    /// A start counts as demand, because containers start with the machine.
+    init(addresses: [String: [String]], at now: Instant) {
+        self.addresses = addresses
+        lastDemand = now
+    }
+
+    // MARK: events
+
+    /// - Parameters:
+    ///   - expected: the names to look up before their first use.
+    ///   - others: the other registries of the node.
+    mutating func configure(expected: [String], others: [String]) {
+        let previous = names
+        names = [:]
+        for name in expected + others {
+            names[name] = previous[name] ?? Name()
+            names[name]?.isExpected = expected.contains(name)
+        }
+        if !names.isEmpty { addresses = addresses.filter { names[$0.key] != nil } }
+    }
+
+    /// A command has started that will resolve a registry's name before any lookup can finish.
+    mutating func startPull(at now: Instant) {
+        lastDemand = now
+        pullStart = now
+        for name in watchedNames {
+            names[name]?.isUnconfirmed = true
+            names[name]?.isDue = true
+        }
+    }
+
+    mutating func endPull() { pullStart = nil }
+
+    /// A docker command has named a registry, or dockerd has connected to it through its proxy.
+    mutating func noteUse(of name: String, at now: Instant) {
+        guard let state = names[name] else { return }
+        lastDemand = now
+        names[name]?.isUsed = true
+        let isRecent = state.asked.map { now < $0 + Self.useInterval } ?? false
+        let lacksAnswer = addresses[name] == nil && !state.isUsed
+        if !isRecent || lacksAnswer { names[name]?.isDue = true }
+    }
+
+    /// The node or its site cannot reach an upstream, which it reports every few seconds.
+    mutating func reportOutage(at now: Instant) {
+        lastDemand = now
+        var current = (isReported(at: now) ? outage : nil) ?? (start: now, lastReport: now, nextCheck: now)
+        current.lastReport = now
+        if now >= current.nextCheck {
+            // The DNS may answer for the whole outage, so the intervals double.
+            current.nextCheck = now + min(max(now - current.start, Self.slowRetry), refreshInterval)
+            // A resolver's cache can answer for the watched names.
+            let unused = leastRecentlyAsked(among: names.keys.filter { !isWatched($0) })
+            for name in watchedNames + unused { names[name]?.isDue = true }
+        }
+        outage = current
+    }
+
+    mutating func record(_ answer: Answer, to lookup: Lookup, at now: Instant) {
+        runningLookups -= 1
+        guard var state = names[lookup.name], lookup.start >= state.settled ?? lookup.start else { return }
+        if answer == .failed, now >= lookup.start + Self.responseTimeout, hasDemand(at: now) {
+            // The DNS may have returned since the lookup's last packet.
+            state.isDue = state.isDue || !state.hasTimedOut
+            state.hasTimedOut = true
+            names[lookup.name] = state
+            return
+        }
+        if state.hasTimedOut { endTimeouts(at: now, asksAgain: true) }
+        state.settle(at: now)
+        state.isDue = false
+        state.failures = answer == .failed ? state.failures + 1 : 0
+        names[lookup.name] = state
+        switch answer {
+        case .addresses(let found): if isWatched(lookup.name) { addresses[lookup.name] = found }
+        case .unsuitable: addresses[lookup.name] = nil
+        case .failed: break
+        }
+    }
+
+    // MARK: decisions
+
+    /// Returns the lookups to start now. Pass each result to `record`.
+    mutating func takeLookups(at now: Instant) -> [Lookup] {
+        if !hasDemand(at: now) { endTimeouts(at: now, asksAgain: false) }
+        let silence = startOfSilence(at: now)
+        let probed = takeProbes(at: now)
+        let due = names.filter { name, state in
+            guard state.waitingSince == nil else { return state.isDue || probed.contains(name) }
+            // One silent name says nothing about the others, because they may have other servers.
+            let mayBeSilent = silence.map { $0 > state.settled ?? $0 - .seconds(1) } ?? false
+            return state.isDue || mayBeSilent || needsRefresh(state, at: now)
+        }
+        return due.keys.sorted().prefix(Self.lookupLimit - runningLookups).map { name in
+            var state = due[name] ?? Name()
+            state.isDue = false
+            state.asked = now
+            state.waitingSince = state.waitingSince ?? now
+            names[name] = state
+            runningLookups += 1
+            return Lookup(name: name, start: now)
+        }
+    }
+
+    /// Returns the addresses that belong in the file, by name.
+    func entries(at now: Instant) -> [String: [String]] {
+        var entries: [String: [String]] = [:]
+        for (name, state) in names {
+            let known = addresses[name]
+            let isSilent = state.isOverdue(at: now) && hasDemand(at: now)
+            let isHeld = isHolding(at: now) && state.failures == 0
+            if let known, !known.isEmpty {
+                let stays = name == Self.dockerHub
+                if stays || isSilent || state.isUnconfirmed || isHeld { entries[name] = known }
+            } else if state.hasTimedOut || known != nil && (isSilent || state.isUnconfirmed) {
+                entries[name] = [Self.placeholder]
+            }
+        }
+        return entries
+    }
+
+    /// Whether the DNS may be about to contradict an entry.
+    func awaitsConfirmation(at now: Instant) -> Bool {
+        names.contains { name, state in
+            let hasEntry = name != Self.dockerHub && addresses[name] != nil
+            return hasEntry && state.isUnconfirmed && !state.isOverdue(at: now)
+        }
+    }
+
+    /// Whether entries stay for a running command.
+    func isHolding(at now: Instant) -> Bool { pullStart.map { now < $0 + Self.holdTime } ?? false }
+
+    /// Whether the decisions can change within seconds, without an event.
+    var isWaiting: Bool { names.values.contains { $0.waitingSince != nil } }
+
+    // MARK: details
+
+    private var watchedNames: [String] { names.keys.filter(isWatched) }
+    private var refreshInterval: Duration { Self.idleInterval * max(watchedNames.count, 1) }
+
+    /// Whether a name is looked up at each pull.
+    private func isWatched(_ name: String) -> Bool {
+        addresses[name] != nil || names[name]?.isExpected == true || names[name]?.isUsed == true
+    }
+
+    private func hasDemand(at now: Instant) -> Bool { now < lastDemand + Self.demandTime }
+
+    private func isReported(at now: Instant) -> Bool {
+        outage.map { now < $0.lastReport + Self.reportTime } ?? false
+    }
+
+    private func needsRefresh(_ state: Name, at now: Instant) -> Bool {
+        guard state.isExpected else { return false }
+        guard let asked = state.asked else { return true }
+        guard state.failures > 0 else { return now >= asked + refreshInterval }
+        // The network of a machine that boots is ready a moment later.
+        let retry = Self.firstRetry * (1 << min(state.failures - 1, 20))
+        let shortest = hasDemand(at: now) ? Self.firstRetry : Self.slowRetry
+        return now >= asked + min(max(retry, shortest), refreshInterval)
+    }
+
+    /// Returns when the latest silence has begun that is more than a slow answer.
+    private func startOfSilence(at now: Instant) -> Instant? {
+        let silent = names.values.filter { $0.hasTimedOut || isReported(at: now) && $0.isOverdue(at: now) }
+        return silent.compactMap(\.waitingSince).max()
+    }
+
+    /// The watched names take turns separately, so that the many others do not delay them.
+    private mutating func takeProbes(at now: Instant) -> [String] {
+        let silent = names.filter(\.value.hasTimedOut).keys
+        guard !silent.isEmpty, lastProbe.map({ now >= $0 + Self.probeInterval }) ?? true else { return [] }
+        lastProbe = now
+        return leastRecentlyAsked(among: silent.filter(isWatched))
+            + leastRecentlyAsked(among: silent.filter { !isWatched($0) })
+    }
+
+    /// Returns at most one name.
+    private func leastRecentlyAsked(among candidates: [String]) -> [String] {
+        let sorted = candidates.sorted()
+        let unasked = sorted.first { names[$0]?.asked == nil }
+        let oldest = sorted.compactMap { name in names[name]?.asked.map { ($0, name) } }.min { $0 < $1 }
+        return (unasked ?? oldest?.1).map { [$0] } ?? []
+    }
+
+    private mutating func endTimeouts(at now: Instant, asksAgain: Bool) {
+        for (name, state) in names where state.hasTimedOut {
+            names[name]?.settle(at: now)
+            names[name]?.isDue = asksAgain
+            names[name]?.failures += 1
+        }
+    }
+}
