@@ -235,6 +235,8 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             request, credentials, to: url, isOwn: isOwn, as: configuration.userAgent, tls: tls)
         if let server = configuration.pinnedServer { message.url = server.location(of: url).description }
         var way = proxied.proxyClient(to: url.origin)
+        let isBypassing = way.map { proxied.isBypassed($0, for: request.url.origin) } ?? false
+        if isBypassing { way = nil }
         var repeats = 0
         while true {
             let tracked = TrackedRequest(request, to: url.origin)
@@ -264,6 +266,15 @@ public final class HTTPUpstreamClient: UpstreamTransport {
                         "the proxy rejected the credentials; retrying with reloaded ones")
                     way = other
                     continue
+                }
+                if let failed = way {
+                    proxied.note(error, of: failed)
+                    if proxied.isBypassed(failed, for: request.url.origin) {
+                        way = nil
+                        continue
+                    }
+                } else if isBypassing {
+                    proxied.forgetAbsences()
                 }
                 if DeadConnectionDetector.isReason(error) {
                     let wasReused = tracked.isOnReusedConnection.load(ordering: .relaxed)
@@ -457,7 +468,9 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             throw .unusable(upstream: start.authority, reason: "redirect refused: \(reason)")
         case .followIfPublic:
             // Behind a proxy, the proxy resolves names and applies its own rules.
-            if configuration.proxies.contains(where: { $0.serves(target.origin) }) { return }
+            if let way = proxied.proxyClient(to: target.origin), !proxied.isBypassed(way, for: start) {
+                return
+            }
             let addresses = await resolver.addresses(of: target.origin.host)
             guard !addresses.isEmpty else {
                 throw .unreachable(

@@ -1,5 +1,7 @@
 import AsyncHTTPClient
+import Glibc
 import NIOCore
+import NIOPosix
 import Synchronization
 
 /// The clients for all outbound proxies. When a proxy rejects the node's credentials, their file is reloaded.
@@ -8,7 +10,11 @@ final class OutboundProxies: Sendable {
         var ways: [ProxiedClient]
         /// The clients with the previous credentials, kept so that their transfers can finish.
         var previous: [ProxiedClient] = []
+        /// The proxies that have accepted no connection, and until when they are assumed to stay away.
+        var absentUntil: [UpstreamOrigin: ContinuousClock.Instant] = [:]
     }
+
+    private static let absenceLifetime = Duration.seconds(30)
 
     private let proxies: Reloadable<[OutboundProxy]>
     private let make: @Sendable ([OutboundProxy]) throws(UpstreamClientError) -> [ProxiedClient]
@@ -31,6 +37,26 @@ final class OutboundProxies: Sendable {
     func proxyClient(to origin: UpstreamOrigin) -> ProxiedClient? {
         state.withLock { $0.ways.first { $0.proxy.serves(origin) } }
     }
+
+    /// Whether a request for `upstream` may go around the proxy, because that has accepted no connection recently.
+    func isBypassed(_ way: ProxiedClient, for upstream: UpstreamOrigin) -> Bool {
+        guard way.proxy.directFallback.includes(upstream) else { return false }
+        return state.withLock { $0.absentUntil[way.proxy.origin] }.map { $0 > .now } ?? false
+    }
+
+    /// Notes a failure on the way through a proxy. A proxy that answers with a refusal is not absent.
+    func note(_ error: any Error, of way: ProxiedClient) {
+        var isAbsent = error is NIOConnectionError || error as? HTTPClientError == .connectTimeout
+        if case .connectTimeout? = error as? ChannelError { isAbsent = true }
+        if let code = (error as? IOError)?.errnoCode {
+            isAbsent = [ENETUNREACH, EHOSTUNREACH, ECONNREFUSED].contains(code)
+        }
+        guard isAbsent else { return }
+        state.withLock { $0.absentUntil[way.proxy.origin] = .now + Self.absenceLifetime }
+    }
+
+    /// Makes the next request try its proxy again, as after the machine has returned to the company's network.
+    func forgetAbsences() { state.withLock { $0.absentUntil = [:] } }
 
     /// Reloads the credentials and returns the client for `origin`. Returns nil if the rejected credentials
     /// are unchanged.

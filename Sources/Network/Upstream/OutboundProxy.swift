@@ -2,12 +2,23 @@
 /// HTTP_PROXY, HTTPS_PROXY and NO_PROXY in the go command and curl. HTTPS upstreams are reached through a
 /// CONNECT tunnel.
 public struct OutboundProxy: Sendable, Equatable {
+    /// The upstreams that are contacted directly while no connection to the proxy can be made.
+    package enum DirectFallback: Sendable, Equatable {
+        case only(Set<UpstreamOrigin>)
+        case all
+
+        func includes(_ upstream: UpstreamOrigin) -> Bool {
+            if case .only(let origins) = self { origins.contains(upstream) } else { true }
+        }
+    }
+
     /// The address of the proxy. Its scheme says whether the connection to the proxy uses TLS.
     public let origin: UpstreamOrigin
     public let credential: UpstreamCredential?
     /// The upstream URL schemes that use this proxy.
     public let schemes: Set<UpstreamOrigin.Scheme>
     private let exceptions: ProxyExceptions
+    package var directFallback = DirectFallback.only([])
 
     /// - Parameters:
     ///   - url: `http://host:port`, `host:port`, or `https://host:port` for a proxy that uses TLS.

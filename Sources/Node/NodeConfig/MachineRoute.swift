@@ -51,10 +51,14 @@ package struct MachineRoute: Codable, Sendable, Equatable {
         }
     }
 
+    package enum Fallback: String, Codable, Sendable { case nothing, modules, everything }
+
     private static let currentVersion = 1
 
     private var version = currentVersion
     package var proxy: SavedProxy?
+    /// The content that the node fetches directly while the proxy accepts no connection.
+    package var withoutProxy = Fallback.nothing
     /// Further CAs for all upstreams, as PEM.
     package var authorities = ""
     package var registries: [String: Registry] = [:]
@@ -78,6 +82,9 @@ package struct MachineRoute: Codable, Sendable, Equatable {
     package var lines: [String] {
         func count(_ pem: String) -> String { pluralize(pem.ranges(of: "BEGIN CERTIFICATE").count, "CA") }
         var lines = proxy?.variables.map { "\($0.name)=\($0.value)" } ?? []
+        if withoutProxy != .nothing {
+            lines.append("without the proxy while it is unreachable: \(withoutProxy)")
+        }
         if !authorities.isEmpty { lines.append("all upstreams: \(count(authorities))") }
         for (name, registry) in registries.sorted(by: { $0.key < $1.key }) {
             let servers = (registry.mirrors + [registry.server ?? name]).joined(separator: ", then ")

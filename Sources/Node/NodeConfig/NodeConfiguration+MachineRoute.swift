@@ -91,9 +91,13 @@ extension NodeConfiguration {
         registry.containerdHosts?.applied(to: upstream) ?? upstream
     }
 
-    /// The node's credentials are not meant for the machine's mirrors.
+    /// The node's credentials and pushes are not meant for the machine's mirrors, nor are the names that it rewrites.
     private func followsMachineRoute(_ entry: RegistryEntry) -> Bool {
-        !entry.hasTable && registry.dockerConfig == nil && registry.containerdHostsDirectory == nil
+        let upstream = entry.upstream
+        let hasOwnNames =
+            !upstream.rewrites.isEmpty || upstream.host != .dockerHub && !upstream.aliases.isEmpty
+        return !entry.hasOwnWay && !hasOwnNames && upstream.push == nil && registry.dockerConfig == nil
+            && registry.containerdHostsDirectory == nil
     }
 
     /// Reads the route, and whether the node has joined a cluster. Blocks.
@@ -106,7 +110,13 @@ extension NodeConfiguration {
     /// Follows the route if the node serves only its machine.
     package mutating func follow(_ route: MachineRoute?) {
         machineRoute = audience.followsMachineRoute ? route : nil
-        let proxies = machineRoute?.proxy?.proxies(exceptions: upstream.noProxy) ?? []
+        var proxies = machineRoute?.proxy?.proxies(exceptions: upstream.noProxy) ?? []
+        for index in proxies.indices {
+            if machineRoute?.withoutProxy == .everything { proxies[index].directFallback = .all }
+            if machineRoute?.withoutProxy == .modules {
+                proxies[index].directFallback = .only(upstreamOrigins)
+            }
+        }
         if upstream.machineProxies != proxies { upstream.machineProxies = proxies }
     }
 

@@ -7,7 +7,6 @@ import Support
 
 /// Gives containerd's tools the mirror, and makes its CRI plugin read the same files.
 struct ContainerdSetup {
-    static let socket = "/run/containerd/containerd.sock"
     private static let configFile = "/etc/containerd/config.toml"
     private static let standardDirectories = [MachineClient.containerdHosts, MachineClient.dockerHosts]
 

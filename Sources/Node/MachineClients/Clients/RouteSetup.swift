@@ -96,6 +96,7 @@ struct RouteSetup {
     /// A client whose files cannot be read has no route here. Its own setup reports the error.
     private func read(_ kind: MachineClient, _ environments: ClientEnvironments) -> RoutePlan.Client {
         var client = RoutePlan.Client(kind: kind, variables: environments.variables(of: kind))
+        client.isProxyTransient = environments.isTransient(client.variables)
         let authorities = try? machine.addedAuthorities(
             file: client.variables["SSL_CERT_FILE"], directories: client.variables["SSL_CERT_DIR"])
         client.authorities = authorities ?? []

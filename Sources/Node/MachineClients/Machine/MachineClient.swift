@@ -12,6 +12,7 @@ package enum MachineClient: String, Codable, CaseIterable, Sendable {
     /// These have a directory for each registry, with its certificates and its `hosts.toml`.
     static let dockerHosts = "/etc/docker/certs.d"
     static let containerdHosts = "/etc/containerd/certs.d"
+    static let containerdSocket = "/run/containerd/containerd.sock"
 
     /// The client is installed if one of these programs is.
     var programs: [String] {

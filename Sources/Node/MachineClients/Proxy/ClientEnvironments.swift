@@ -52,6 +52,11 @@ struct ClientEnvironments {
         }
     }
 
+    /// Whether a client's variables have a proxy only from the shell of `configure`.
+    func isTransient(_ variables: [String: String]) -> Bool {
+        variables == shell && Self.hasProxy(caller) && !Self.hasProxy(profiles)
+    }
+
     /// Whether the node's service has an HTTPS proxy in its environment.
     var hasNodeProxy: Bool { Self.hasProxy(variables(ofService: "edgenode.service")) }
 

@@ -93,6 +93,11 @@ struct ProxySetup {
         guard machine.records.route != nil else { return [] }
         var paths = [MachineRoute.path(in: machine.dataDirectory), "/etc/environment", "/etc/profile.d"]
         if machine.clients.contains(.containerd) { paths.append("/etc/containerd/config.toml") }
+        // A daemon takes a new proxy when it restarts. The drop-in of docker's proxy starts the update itself.
+        if machine.docker?.usesHostsFiles == true { paths.append(DockerDaemon.pidFile) }
+        if machine.docker == nil, machine.clients.contains(.containerd) {
+            paths.append(MachineClient.containerdSocket)
+        }
         if machine.clients.contains(.go), let home = machine.rootAccount?.home {
             paths.append(home + Machine.goSettingsPath)
         }

@@ -80,7 +80,7 @@ struct RouteDecision: Codable, Equatable {
         }
         if node.audience != .machineAtSite, !configured.isEmpty {
             return start
-                + "the node's own settings name \(Self.text(of: configured)); make that the first url of its "
+                + "the node's own settings choose \(Self.text(of: configured)); make the mirror the url of its "
                 + "[[registry.upstream]], or remove the client's mirror"
         }
         return start + audienceText + (Self.setting(for: route).map(remedy) ?? "")

@@ -9,6 +9,8 @@ struct RoutePlan {
         let kind: MachineClient
         /// The proxy variables. They may contain a password.
         var variables: [String: String] = [:]
+        /// Whether only the shell of `configure` has the proxy, so that the client has none on other networks.
+        var isProxyTransient = false
         /// The CAs of `SSL_CERT_FILE` and `SSL_CERT_DIR` that the system lacks, each as PEM.
         var authorities: [String] = []
         /// The registries for which the client can use the node.
@@ -107,6 +109,7 @@ struct RoutePlan {
     private mutating func chooseProxy() {
         let node = decision.node
         guard !node.hasProxy else { return }
+        var bound: [MachineClient] = []
         for client in clients {
             func value(_ name: String) -> String? {
                 [name, name.lowercased()].compactMap { client.variables[$0] }.first { !$0.isEmpty }
@@ -117,11 +120,15 @@ struct RoutePlan {
                 var merged = route.proxy ?? proxy
                 merged.merge(proxy)
                 route.proxy = merged
+                if !client.isProxyTransient { bound.append(client.kind) }
             } else if !node.hasParent {
                 decision.proxyConflicts[client.kind] = .init(
                     reason: conflict(with: proxy), exceptions: value("NO_PROXY") ?? "")
             }
         }
+        // The node goes around the proxy only for the clients whose lasting settings would let them do the same.
+        guard route.proxy != nil, !bound.contains(.go) else { return }
+        route.withoutProxy = bound.isEmpty ? .everything : .modules
     }
 
     private func conflict(with proxy: SavedProxy?) -> String {

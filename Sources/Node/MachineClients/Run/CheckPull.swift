@@ -78,7 +78,7 @@ struct CheckPull {
 
     private func requireContainerd() throws(Unavailable) {
         try require("ctr")
-        guard machine.root.exists(ContainerdSetup.socket),
+        guard machine.root.exists(MachineClient.containerdSocket),
             (try? machine.run(["ctr", "version"], environment: environment)) != nil
         else {
             throw Unavailable(reason: "containerd is not running")
@@ -131,7 +131,7 @@ struct CheckPull {
             [
                 "curl", "-q", "--noproxy", "*", "-sS", "-D", "-", "-o", "/dev/null",
                 "--http2-prior-knowledge", "--unix-socket",
-                ContainerdSetup.socket, "-H", "Content-Type: application/grpc", "-H", "TE: trailers",
+                MachineClient.containerdSocket, "-H", "Content-Type: application/grpc", "-H", "TE: trailers",
                 "--data-binary",
                 "@-", "http://localhost/runtime.v1.ImageService/\(method)",
             ], input: frame, environment: environment, within: Self.timeout)

@@ -30,7 +30,7 @@ struct DaemonActions {
             addDocker(docker, plan, changes, on: machine, restartsDocker: restartsDocker)
         }
         if machine.task != .restore, let stamp = machine.records.outdatedContainerd,
-            stamp == machine.root.stamp(of: ContainerdSetup.socket)
+            stamp == machine.root.stamp(of: MachineClient.containerdSocket)
         {
             addContainerd(on: machine, stamp: stamp)
         }
@@ -132,7 +132,8 @@ struct DaemonActions {
         } else {
             pending.append(
                 .init(
-                    Problem(.localRestartPending, subject: "containerd"), until: ContainerdSetup.socket,
+                    Problem(.localRestartPending, subject: "containerd"),
+                    until: MachineClient.containerdSocket,
                     stamp: stamp))
             waiting.append(.containerd)
         }

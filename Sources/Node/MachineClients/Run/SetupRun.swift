@@ -33,9 +33,9 @@ struct SetupRun {
         if let authority = plan.dockerAuthority { machine.records.dockerAuthority = authority }
         var changes = FileChanges(plan, on: machine)
         if let path = plan.containerdConfigFile, changes.includes(anyOf: [path]), machine.root.isLive,
-            machine.root.exists(ContainerdSetup.socket)
+            machine.root.exists(MachineClient.containerdSocket)
         {
-            machine.records.outdatedContainerd = machine.root.stamp(of: ContainerdSetup.socket)
+            machine.records.outdatedContainerd = machine.root.stamp(of: MachineClient.containerdSocket)
         }
         let actions = DaemonActions(plan, changes, on: machine, restartsDocker: restartsDocker)
         let commands = (plan.commands + actions.commands).filter {
