@@ -97,7 +97,8 @@ final class NextSource: Sendable {
 extension Request {
     /// Whether the client seems to be go itself, rather than a node, another tool or the local proxy's relay.
     fileprivate var isFromGoCommand: Bool {
-        headers.hasValue("User-Agent", startingWith: "Go-http-client/")
+        // Before Go 1.27, go has the default name of Go's HTTP client.
+        ["GoCommand/", "Go-http-client/"].contains { headers.hasValue("User-Agent", startingWith: $0) }
             && !headers.contains(NodeHeaders.relay)
     }
 }
