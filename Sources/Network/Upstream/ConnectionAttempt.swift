@@ -5,16 +5,26 @@ import Synchronization
 final class ConnectionAttempt: Sendable {
     /// True once the server has accepted a connection, and false if the request has ended without one.
     let isAccepted = OneShot<Bool>()
-    private let connectTimeout = Mutex<Duration?>(nil)
+    private let isBegun = Atomic(false)
+    private let onBegin: @Sendable (_ connectTimeout: Duration) -> Void
     private let onAccept: @Sendable () -> Void
 
-    /// - Parameter onAccept: may be called on an event loop, and more than once.
-    init(onAccept: @escaping @Sendable () -> Void) { self.onAccept = onAccept }
+    /// Both functions may be called on an event loop, and more than once.
+    init(
+        onBegin: @escaping @Sendable (_ connectTimeout: Duration) -> Void,
+        onAccept: @escaping @Sendable () -> Void
+    ) {
+        self.onBegin = onBegin
+        self.onAccept = onAccept
+    }
 
-    /// The transport's timeout for the connection. Nil if the transport makes no connection of its own, or has not begun.
-    var timeout: Duration? { connectTimeout.withLock { $0 } }
+    /// It stays false with a transport that makes no connection of its own.
+    var hasBegun: Bool { isBegun.load(ordering: .relaxed) }
 
-    func begin(timeout: Duration) { connectTimeout.withLock { $0 = timeout } }
+    func begin(timeout: Duration) {
+        isBegun.store(true, ordering: .relaxed)
+        onBegin(timeout)
+    }
 
     func accept() {
         onAccept()

@@ -10,9 +10,6 @@ package struct Connectivity: Sendable {
     private static let conclusiveWait = Duration.milliseconds(2500)
     /// How long a silence is assumed to last after the last attempt that has shown it.
     private static let silenceLifetime = Duration.seconds(10)
-    /// During a silence, one request in each interval waits this long for a connection, in case the link is back.
-    package static let retrialWait = Duration.milliseconds(250)
-    private static let retrialInterval = Duration.seconds(1)
     /// The shortest time between two checks that are made for requests to other servers.
     private static let checkInterval = Duration.seconds(5)
 
@@ -22,7 +19,6 @@ package struct Connectivity: Sendable {
     package private(set) var failure: UpstreamFailure?
     private var lastConnection: Instant?
     private var lastAttempt: Instant?
-    private var lastRetrial: Instant?
     /// The starts of the attempts that have begun since the last connection, and have not ended.
     private var pending: [Instant] = []
     /// From the first attempt that has failed slowly to the end of the last one.
@@ -59,13 +55,6 @@ package struct Connectivity: Sendable {
     /// Returns since when attempts have been pending or have failed slowly, or nil if none has.
     package func silentSince(now: Instant) -> Instant? {
         (pending + [silenceStart(now: now)].compactMap(\.self)).min()
-    }
-
-    /// Returns whether a request may wait for `retrialWait` now.
-    package mutating func admitRetrial(now: Instant) -> Bool {
-        if let lastRetrial, now - lastRetrial < Self.retrialInterval { return false }
-        lastRetrial = now
-        return true
     }
 
     /// Returns whether to probe the server for a request to another one.

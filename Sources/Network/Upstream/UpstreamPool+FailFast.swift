@@ -7,8 +7,10 @@ final class ConnectivityTracker: Sendable {
     private let states = Mutex<[UpstreamOrigin: Connectivity]>([:])
     /// The upstreams that one client may need one after the other.
     let group = Mutex<[UpstreamOrigin: Upstream]>([:])
-    /// The last `ConnectionAttempt.timeout` of each server.
+    /// The connect timeout of the last attempt at each server.
     let timeouts = Mutex<[UpstreamOrigin: Duration]>([:])
+    /// When a request has last failed because its server was already known to be silent.
+    let lastRejection = Mutex<ContinuousClock.Instant?>(nil)
 
     subscript(origin: UpstreamOrigin) -> Connectivity { states.withLock { $0[origin] } ?? Connectivity() }
 
@@ -30,9 +32,8 @@ final class ConnectivityTracker: Sendable {
             attempt.accept()
             return value
         } catch {
-            if let timeout = attempt.timeout { timeouts.withLock { $0[origin] = timeout } }
             // Other transports give no sign of a connection, so their failures are not recorded.
-            let isOfConnection = attempt.timeout != nil && (error.isNobodyThere || error == .cancelled)
+            let isOfConnection = attempt.hasBegun && (error.isNobodyThere || error == .cancelled)
             if !isOfConnection { attempt.accept() }
             update(origin) { $0.failed(error, since: start, after: .now - sent, now: .now) }
             attempt.isAccepted.fulfil(false)
@@ -41,7 +42,11 @@ final class ConnectivityTracker: Sendable {
     }
 
     func attempt(to origin: UpstreamOrigin) -> ConnectionAttempt {
-        ConnectionAttempt { self.update(origin) { $0.connected(now: .now) } }
+        ConnectionAttempt { timeout in
+            self.timeouts.withLock { $0[origin] = timeout }
+        } onAccept: {
+            self.update(origin) { $0.connected(now: .now) }
+        }
     }
 }
 
@@ -53,6 +58,9 @@ extension UpstreamPool {
     /// How long such a request is pending before the other upstreams of the group are checked.
     private static let checkDelay = Duration.seconds(1)
     private static let pollInterval = Duration.milliseconds(250)
+    /// The first request after a pause waits briefly for a silent server, in case the link is back.
+    private static let retrialPause = Duration.seconds(1)
+    private static let retrialWait = Duration.milliseconds(250)
 
     /// Names upstreams of requests with `failsFast`. While one keeps a request waiting, the others are checked, so that
     /// their timeouts do not add up.
@@ -67,7 +75,7 @@ extension UpstreamPool {
     /// Returns whether the last attempts to connect to the upstream have failed, or are overdue.
     package func refusesConnections(_ upstream: Upstream) -> Bool {
         let origin = upstream.base.origin
-        return connectivity[origin].failingSince != nil || silenceLimit(of: origin).map { $0 <= .now } == true
+        return connectivity[origin].failingSince != nil || isOverdue(origin)
     }
 
     /// Probes the upstream, and records whether it accepts connections.
@@ -99,8 +107,7 @@ extension UpstreamPool {
             // Early in an outage, the upstream may just be restarting.
             let state = connectivity[origin]
             let end = min(state.failingSince ?? start, start) + retryPolicy.outage * Self.timeoutFraction
-            let isOverdue = silenceLimit(of: origin).map { $0 <= .now } ?? false
-            guard request.restDeadline != nil, !isOverdue, .now + Self.pollInterval < end else {
+            guard request.restDeadline != nil, !isOverdue(origin), .now + Self.pollInterval < end else {
                 throw giveUp(on: upstream, since: start)
             }
             do { try await Task.sleep(for: Self.pollInterval) } catch { throw .cancelled }
@@ -113,11 +120,17 @@ extension UpstreamPool {
     {
         let origin = upstream.base.origin
         let start = ContinuousClock.now
-        var earliestEnd = start
-        if let limit = silenceLimit(of: origin), limit <= start {
-            guard connectivity.update(origin, { $0.admitRetrial(now: start) }) else { return nil }
-            earliestEnd += Connectivity.retrialWait
+        let isKnownSilent = isOverdue(origin)
+        func reject() -> UpstreamResponse? {
+            if isKnownSilent { connectivity.lastRejection.withLock { $0 = .now } }
+            return nil
         }
+        if isKnownSilent, let last = connectivity.lastRejection.withLock({ $0 }),
+            start - last < Self.retrialPause
+        {
+            return reject()
+        }
+        let earliestEnd = isKnownSilent ? start + Self.retrialWait : start
         let attempt = connectivity.attempt(to: origin)
         let result = OneShot<Result<UpstreamResponse, UpstreamFailure>>()
         let sending = Task { [skipsBreaker = refusesConnections(upstream)] in
@@ -133,10 +146,9 @@ extension UpstreamPool {
             attempt.isAccepted.fulfil(true)
         }
         while attempt.isAccepted.current == nil, !Task.isCancelled {
-            if let timeout = attempt.timeout { connectivity.timeouts.withLock { $0[origin] = timeout } }
             let limit = silenceLimit(of: origin).map { max($0, earliestEnd) }
             // The abandoned request runs to its end, so that the pool learns its real outcome.
-            if let limit, limit <= .now, result.fulfil(.failure(.cancelled)) { return nil }
+            if let limit, limit <= .now, result.fulfil(.failure(.cancelled)) { return reject() }
             let next = ContinuousClock.now + Self.pollInterval
             _ = try? await attempt.isAccepted.value(until: min(limit ?? next, next))
         }
@@ -146,6 +158,10 @@ extension UpstreamPool {
             throw .cancelled
         }
         return attempt.isAccepted.current == false ? nil : try outcome.get()
+    }
+
+    private func isOverdue(_ origin: UpstreamOrigin) -> Bool {
+        silenceLimit(of: origin).map { $0 <= .now } ?? false
     }
 
     /// Returns when a silence of the server makes requests fail, or nil if it is not silent.
@@ -162,7 +178,7 @@ extension UpstreamPool {
         let silence = state.silentSince(now: .now).map { ContinuousClock.now - $0 }
         responses.update(upstream) { $0.failed(since: start) }
         // Its probes find the end of the silence, for which most requests do not wait.
-        if silenceLimit(of: upstream.base.origin).map({ $0 <= .now }) == true { presumeSilent(upstream) }
+        if isOverdue(upstream.base.origin) { presumeSilent(upstream) }
         let cause =
             state.failure ?? .timeout(upstream: upstream.name, phase: .connecting, after: silence ?? .zero)
         return .backingOff(
