@@ -135,7 +135,7 @@ struct DockerProxySetup {
         } catch {
             throw SettingsError(path, "cannot be created: \(error)")
         }
-        // The node's connections take the same way as docker's, and it never learns the password of docker's proxy.
+        // The node's connections take the same way as docker's.
         settings.earlierProxy = ProxySettings.dockerProxyURL
         settings.registryAuthorities = try registryAuthorities()
         secrets.tunnelSecret = settings.secret
