@@ -18,6 +18,8 @@ public struct OutboundProxy: Sendable, Equatable {
     /// The upstream URL schemes that use this proxy.
     public let schemes: Set<UpstreamOrigin.Scheme>
     private let exceptions: ProxyExceptions
+    /// Further servers that are reached without the proxy.
+    package var directOrigins: Set<UpstreamOrigin> = []
     package var directFallback = DirectFallback.only([])
 
     /// - Parameters:
@@ -45,6 +47,7 @@ public struct OutboundProxy: Sendable, Equatable {
     /// Whether requests to `origin` go through the proxy. Loopback never does.
     public func serves(_ origin: UpstreamOrigin) -> Bool {
         schemes.contains(origin.scheme) && !origin.isLoopback && !exceptions.contains(origin)
+            && !directOrigins.contains(origin)
     }
 }
 

@@ -59,6 +59,8 @@ package struct MachineRoute: Codable, Sendable, Equatable {
     package var proxy: SavedProxy?
     /// The content that the node fetches directly while the proxy accepts no connection.
     package var withoutProxy = Fallback.nothing
+    /// The origins of the mirrors that their client reaches without a proxy, as the node then does whatever its own proxy.
+    package var directMirrors: [String] = []
     /// Further CAs for all upstreams, as PEM.
     package var authorities = ""
     package var registries: [String: Registry] = [:]

@@ -117,7 +117,9 @@ extension NodeConfiguration {
                 proxies[index].directFallback = .only(upstreamOrigins)
             }
         }
-        if upstream.machineProxies != proxies { upstream.machineProxies = proxies }
+        upstream.machineProxies = proxies
+        upstream.directMirrors = Set(
+            (machineRoute?.directMirrors ?? []).compactMap { try? UpstreamURL(parsing: $0).origin })
     }
 
     /// Returns the configuration with the current contents of `registry.containerd_hosts` and of the machine's route. Blocks.

@@ -15,6 +15,8 @@ package struct UpstreamSettings: Sendable, Equatable {
     var ownProxies: [OutboundProxy] = []
     /// Those of the machine's route.
     var machineProxies: [OutboundProxy] = []
+    /// The mirrors of the machine's route that no proxy applies to.
+    package internal(set) var directMirrors: Set<UpstreamOrigin> = []
     /// Hosts and networks that are reached without a proxy.
     package var noProxy: [String] = []
     package var proxyUser: String?

@@ -47,10 +47,13 @@ struct RegistryRoute: Equatable {
         return (try? UpstreamURL(parsing: text)) ?? registry.standardURL
     }
 
+    /// All servers but the registry's own.
+    var mirrorOrigins: [UpstreamOrigin] { sources.compactMap { try? UpstreamURL(parsing: $0).origin } }
+
     /// A mirror may answer the node with 404 where it serves the client, and the node would then ask the next server.
     /// - Parameter logins: the hosts for which the client has a login.
     mutating func note(logins: [String]) {
-        let hosts = sources.compactMap { try? UpstreamURL(parsing: $0).origin.authority }
+        let hosts = mirrorOrigins.map(\.authority)
         guard limitation == nil, let host = hosts.first(where: logins.contains) else { return }
         limitation = "it has a login for its mirror \(host), which the node would not send"
     }

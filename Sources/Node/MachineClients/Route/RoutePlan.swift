@@ -1,6 +1,7 @@
 import NodeConfig
 import OCI
 import Support
+import Upstream
 
 /// Decides what a node takes from the routes of its machine's clients (docs/reference/machine-route.md). It is a pure value.
 struct RoutePlan {
@@ -77,6 +78,7 @@ struct RoutePlan {
         }
         guard let chosen, !chosen.route.isDirect else { return }
         route.registries[registry.text] = chosen.route.servers
+        addDirect(chosen.route.mirrorOrigins, of: chosen.client)
         guard node.audience == .machine else { return }
         decision.registries[registry.text] = .init(client: chosen.client, sources: chosen.route.sources)
     }
@@ -101,9 +103,19 @@ struct RoutePlan {
             route.moduleProxies = modules.setting
             decision.moduleProxies = modules.setting
         }
+        guard route.moduleProxies != nil else { return }
+        addDirect(modules.followed.filter { !$0.isPublic }.map(\.origin), of: .go)
     }
 
     // MARK: the HTTP proxy
+
+    /// Another client's proxy may not reach a company's mirror, and the node would then take the name from the next server.
+    private mutating func addDirect(_ mirrors: [UpstreamOrigin], of kind: MachineClient) {
+        let variables = clients.first { $0.kind == kind }?.variables ?? [:]
+        let proxies = SystemProxies(variables, exceptions: []).proxies
+        let direct = mirrors.filter { mirror in !proxies.contains { $0.serves(mirror) } }
+        route.directMirrors = Set(route.directMirrors + direct.map(\.description)).sorted()
+    }
 
     /// A client without a proxy conflicts with none, because a proxy changes no content.
     private mutating func chooseProxy() {

@@ -98,6 +98,14 @@ package struct NodeSecrets: Sendable {
 
     /// Returns the outbound proxies between the node and its upstreams.
     package static func proxies(_ settings: UpstreamSettings) throws(CommandFailure) -> [OutboundProxy] {
+        var proxies = try configuredProxies(settings)
+        for index in proxies.indices { proxies[index].directOrigins = settings.directMirrors }
+        return proxies
+    }
+
+    private static func configuredProxies(_ settings: UpstreamSettings) throws(CommandFailure)
+        -> [OutboundProxy]
+    {
         guard let url = settings.proxy else { return settings.systemProxies }
         var credential: UpstreamCredential?
         if let user = settings.proxyUser, let file = settings.proxyPasswordFile {
