@@ -20,7 +20,7 @@ package struct YAMLNode {
     var isBlock = false
 
     package var scalar: String? { if case .scalar(let text) = value { text } else { nil } }
-    var sequence: [YAMLNode]? { if case .sequence(let items) = value { items } else { nil } }
+    package var sequence: [YAMLNode]? { if case .sequence(let items) = value { items } else { nil } }
     package var mapping: [Entry]? { if case .mapping(let entries) = value { entries } else { nil } }
 
     /// Returns nil if the text has no document.

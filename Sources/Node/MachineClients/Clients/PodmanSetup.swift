@@ -1,6 +1,4 @@
 import ClientConfig
-import ContainerdConfig
-import NodeConfig
 import OCI
 import Support
 
@@ -99,7 +97,7 @@ struct PodmanSetup {
         view.certified =
             try machine.names(in: Self.systemDirectory + "/certs.d")
             + machine.names(in: MachineClient.dockerHosts)
-        let mirrorHosts = view.tables.flatMap(\.ownMirrors).map { String($0.location.prefix { $0 != "/" }) }
+        let mirrorHosts = view.tables.flatMap(\.ownMirrors).map { ListedMirror.host(of: $0.location) }
         view.logins = (machine.rootAccount.map(loginHosts) ?? []).filter(mirrorHosts.contains)
         return view
     }
@@ -112,32 +110,23 @@ struct PodmanSetup {
             .map { route(to: $0, in: system) }
     }
 
-    /// Describes the table that applies as a `hosts.toml`, whose rules the node follows.
     private func route(to registry: RegistryHost, in view: View) -> RegistryRoute {
-        func certificateKeys(of host: some StringProtocol) -> [String] {
-            let files = [Self.systemDirectory + "/certs.d", MachineClient.dockerHosts].map {
+        func files(of host: String, suffix: String) -> [String] {
+            let all = [Self.systemDirectory + "/certs.d", MachineClient.dockerHosts].map {
                 (try? machine.files(in: "\($0)/\(host)", suffix: "")) ?? []
             }
-            return HostsEditor.certificateKeys(for: files.first { !$0.isEmpty } ?? []).map(\.line)
+            return (all.first { !$0.isEmpty } ?? []).filter { $0.hasSuffix(suffix) }
         }
-        var lines = certificateKeys(of: registry.text)
-        var seen: Set<String> = []
-        for mirror in plainTable(for: registry, in: view).ownMirrors
-        where seen.insert(mirror.location).inserted {
-            let host = mirror.location.prefix { $0 != "/" }
-            let url = "https://\(host)/v2\(mirror.location.dropFirst(host.count))"
-            lines += HostsEditor.table(
-                for: url, capabilities: mirror.servesAll ? HostsEditor.mirrorCapabilities : ["pull"])
-            lines +=
-                ["override_path = true", "skip_verify = \(mirror.isInsecure)"] + certificateKeys(of: host)
+        let mirrors = plainTable(for: registry, in: view).ownMirrors.map { mirror in
+            let host = ListedMirror.host(of: mirror.location)
+            return ListedMirror(
+                url: ListedMirror.url(of: mirror.location), skipsVerification: mirror.isInsecure,
+                isSpecial: !mirror.servesAll || !files(of: host, suffix: ".cert").isEmpty,
+                authorityFiles: files(of: host, suffix: ".crt"))
         }
-        var route = RegistryRoute(to: registry)
-        do throws(SettingsError) {
-            let hosts = try TOMLNode(MarkedText.text(of: lines), in: Self.systemDirectory)
-            route = RegistryRoute(to: registry, hosts: hosts, isNode: machine.isNode)
-        } catch {
-            route.limitation = "the location of its mirror is invalid"
-        }
+        var route = RegistryRoute(
+            to: registry, mirrors: mirrors, authorityFiles: files(of: registry.text, suffix: ".crt"),
+            isNode: machine.isNode)
         route.note(logins: view.logins)
         return route
     }

@@ -1,19 +1,41 @@
+import ContainerdConfig
 import OCI
 import Support
 import Workloads
 
-/// Gives K3s or RKE2 the mirror through `registries.yaml`, for the registries that have no entry yet.
+/// Gives K3s or RKE2 the mirror through `registries.yaml`.
 struct RancherSetup {
     let machine: Machine
     let client: MachineClient
 
     private var path: String { "/etc/rancher/\(client.rawValue)/registries.yaml" }
 
-    /// The registries without endpoints of their own, which are the only ones that get the node.
     var routes: [RegistryRoute] {
-        let mirrors = (try? YAMLNode.root(of: machine.text(path) ?? "", in: path))?[merged: "mirrors"]
-        guard mirrors?[merged: "*"] == nil else { return [] }
-        return machine.facts.registries.filter { mirrors?[merged: $0.text] == nil }.map(RegistryRoute.init)
+        let root = try? YAMLNode.root(of: machine.text(path) ?? "", in: path)
+        guard root?[merged: "mirrors"]?[merged: "*"] == nil else { return [] }
+        let configs = root?[merged: "configs"]
+        func tls(_ key: String, of host: String) -> String? {
+            configs?[merged: host]?[merged: "tls"]?[merged: key]?.scalar.flatMap { $0.isEmpty ? nil : $0 }
+        }
+        return machine.facts.registries.map { registry in
+            let rewrites = root?[merged: "mirrors"]?[merged: registry.text]?[merged: "rewrite"] != nil
+            let mirrors = Self.endpoints(of: registry, in: root).map { endpoint in
+                let url = endpoint.contains("://") ? endpoint : "https://" + endpoint
+                let host = url.split(separator: "/").dropFirst().first.map(String.init) ?? url
+                return ListedMirror(
+                    url: url, skipsVerification: tls("insecure_skip_verify", of: host) == "true",
+                    isSpecial: tls("cert_file", of: host) != nil,
+                    authorityFiles: tls("ca_file", of: host).map { [$0] } ?? [])
+            }
+            var route = RegistryRoute(
+                to: registry, mirrors: mirrors,
+                authorityFiles: tls("ca_file", of: registry.text).map { [$0] } ?? [],
+                isNode: machine.isNode)
+            if rewrites { route.limitation = "\(path) rewrites its names" }
+            route.note(
+                logins: (configs?.mergedEntries ?? []).filter { $0.value[merged: "auth"] != nil }.map(\.key))
+            return route
+        }
     }
 
     func add(to plan: inout ClientPlan) throws(SettingsError) {
@@ -25,32 +47,72 @@ struct RancherSetup {
                 path, "has an entry \"*\", which entries for single registries would turn off")
         }
         var added: [RegistryHost] = []
+        var extended: [RegistryHost] = []
         var skipped: [(registry: RegistryHost, reason: String)] = []
-        let admitted = plan.admit(routes, of: client, on: machine)
-        for registry in machine.facts.registries {
-            if mirrors?[merged: registry.text] != nil {
-                skipped.append(
-                    (
-                        registry,
-                        "\(path) lists its endpoints; if the node uses the same ones, put \(machine.mirror) before them"
-                    ))
+        for registry in plan.admit(routes, of: client, on: machine) {
+            if let entry = mirrors?[merged: registry.text] {
+                let own = Self.endpoints(of: registry, in: root)
+                if own.contains("\(machine.mirror)") { continue }
+                if entry[merged: "rewrite"] == nil, prepending(to: [registry], in: present) != nil {
+                    extended.append(registry)
+                } else {
+                    skipped.append(
+                        (registry, "\(path) cannot be edited; put \(machine.mirror) before its endpoints"))
+                }
             } else if let file = try ownFile(for: registry) {
                 skipped.append((registry, "\(client.rawValue) would delete or ignore \(file)"))
-            } else if admitted.contains(registry) {
+            } else {
                 added.append(registry)
             }
         }
         plan.skip(skipped, for: client.rawValue)
-        guard !added.isEmpty else { return }
-        let text = inserting(added, into: present, mirrors: mirrors)
+        let base = prepending(to: extended, in: present) ?? present
+        guard !added.isEmpty else {
+            if !extended.isEmpty { plan.edit(path, .marked(base), for: client) }
+            return
+        }
+        let baseRoot = try YAMLNode.root(of: base, in: path)
+        let text = inserting(added, into: base, mirrors: baseRoot?[merged: "mirrors"])
         let result = try? YAMLNode.root(of: text, in: path)
-        let before = Self.settings(in: root)
+        let before = Self.settings(in: baseRoot)
         let after = Self.settings(in: result)
         let hasMirrors = added.allSatisfy { result?[merged: "mirrors"]?[merged: $0.text] != nil }
         guard hasMirrors, after.isSuperset(of: before), after.count == before.count + added.count else {
             throw SettingsError(path, "does not list its mirrors in YAML's block style")
         }
         plan.edit(path, .marked(text), for: client)
+    }
+
+    private static func endpoints(of registry: RegistryHost, in root: YAMLNode?) -> [String] {
+        (list(of: registry, in: root)?.sequence ?? []).compactMap(\.scalar)
+    }
+
+    private static func list(of registry: RegistryHost, in root: YAMLNode?) -> YAMLNode? {
+        root?[merged: "mirrors"]?[merged: registry.text]?[merged: "endpoint"]
+    }
+
+    /// Returns the text with the mirror before the registries' own endpoints, or nil if that would change anything else.
+    private func prepending(to registries: [RegistryHost], in present: String) -> String? {
+        let root = try? YAMLNode.root(of: present, in: path)
+        let endpoint = StringLiteral.quoted("\(machine.mirror)")
+        let lines = MarkedText.lines(of: present.utf8)
+        var file = MarkedText.file(present)
+        for number in registries.compactMap({ Self.list(of: $0, in: root)?.line }).sorted(by: >) {
+            let line = lines.dropFirst(number - 1).first ?? ""
+            let indentation = line.prefix { $0 == " " }
+            if line.dropFirst(indentation.count).hasPrefix("-") {
+                file.insert(["\(indentation)- \(endpoint)"], at: number - 1)
+            } else {
+                file.prepend(endpoint + ",", toArrayAt: number - 1)
+            }
+        }
+        let text = String(decoding: file.bytes, as: UTF8.self)
+        let result = try? YAMLNode.root(of: text, in: path)
+        let isExtended = registries.allSatisfy {
+            Self.endpoints(of: $0, in: result) == ["\(machine.mirror)"] + Self.endpoints(of: $0, in: root)
+        }
+        let changed = Self.settings(in: result).subtracting(Self.settings(in: root))
+        return isExtended && changed.count == registries.count ? text : nil
     }
 
     private func inserting(_ registries: [RegistryHost], into present: String, mirrors: YAMLNode?) -> String {
