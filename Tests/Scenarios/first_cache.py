@@ -7,6 +7,7 @@ from harness import ROOT, wait_until
 from tutorials import Tutorial
 
 HUB, HUB_ADDRESS = "registry-1.docker.io", "203.0.113.1"
+CHECKED = dict.fromkeys(("checked: docker pulls docker.io from the node", "checked: the node reaches the upstreams of docker.io..."), "")
 WITHOUT_SERVICE = {
     "sudo edgenode clients configure": """
         edgenode run >log 2>&1 & echo $! >pid; curl -fsS --retry 6 --retry-connrefused http://127.0.0.1:4890/readyz
@@ -52,7 +53,7 @@ def follow_first_cache(case, machine, package=None, has_service=True):
         machine.put(package.name, package.read_bytes())
         machine.run("mv edgenode_*.deb /home/reader")
     tutorial.run_step(shell if package else lambda _: "", "Install the package")
-    tutorial.run(shell, "Start the node and point docker at it", 0, None if has_service else {"checked: docker pulls docker.io from the node": ""})
+    tutorial.run(shell, "Start the node and point docker at it", 0, None if has_service else CHECKED)
     tutorial.run(shell, "Pull an image", 0)
     # A pull does not wait for the node's disk, and `ls` shows the image as incomplete until the disk has it.
     wait_until(lambda: "\nedgenode_ingests_in_flight 0" in machine.run("curl -fsS http://127.0.0.1:4890/metrics"), "the image is stored")
