@@ -1,3 +1,4 @@
+import GoProxyCore
 import HTTPFront
 import Logging
 import OCI
@@ -138,7 +139,10 @@ package final class BypassMonitor: Sendable {
 
 extension Response {
     /// Whether the node cannot provide the content at present, as opposed to a verdict such as "private" or "not found".
-    var isUnavailable: Bool { status.code >= 500 || status == .notFound && headers.contains("Retry-After") }
+    var isUnavailable: Bool {
+        status.code >= 500 || status == .notFound && headers.contains("Retry-After")
+            || GoResponses.isOutage(self)
+    }
 
     var errorBytes: [UInt8] {
         switch body {

@@ -20,6 +20,7 @@ struct RouteSetup {
     func add(to plan: inout ClientPlan) {
         let environments = ClientEnvironments(on: machine)
         let clients = Self.precedence.filter(machine.clients.contains).map { read($0, environments) }
+        plan.clientRoutes = clients
         var node = machine.facts.routing ?? NodeRouting()
         if !node.hasProxy, clients.contains(where: { SavedProxy(ofClient: $0.variables) != nil }) {
             node.hasProxy = environments.hasNodeProxy

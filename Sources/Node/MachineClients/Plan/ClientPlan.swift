@@ -40,6 +40,8 @@ package struct ClientPlan {
     var warnings: [Problem] = []
     /// What the node takes from the clients' settings, without passwords.
     var route: [String] = []
+    /// How the clients reach their sources without the node.
+    var clientRoutes: [RoutePlan.Client] = []
     /// Whether the running dockerd lacks a setting that it reads only at its start.
     package var needsDockerRestart = false
     /// The CA of dockerd's tunnels, if it has any.

@@ -87,7 +87,7 @@ struct RouteDecision: Codable, Equatable {
     }
 
     /// Nil if a `[[registry.upstream]]` cannot have the mirror's path.
-    private static func setting(for route: RegistryRoute) -> String? {
+    static func setting(for route: RegistryRoute) -> String? {
         let url = "\(route.firstServer)"
         guard !route.servers.apiRoots.contains(url) else { return nil }
         var keys = [

@@ -164,7 +164,9 @@ struct SetupRun {
         let result = FinalCheck(
             checks, gaps: actions.gaps + (sessions?.gaps ?? []), variables: sessions?.proxyVariables ?? [:],
             on: machine)
-        let upstreams = result.isNodeSilent ? nil : callNode.map { UpstreamCheck(on: machine, call: $0) }
+        let upstreams =
+            result.isNodeSilent
+            ? nil : callNode.map { UpstreamCheck(for: plan.clientRoutes, on: machine, call: $0) }
         let working = result.successes.filter { success in
             !result.gaps.contains { $0.client == success.client }
                 && upstreams?.bypassed.contains(success.source) != true

@@ -20,14 +20,18 @@ struct UpstreamCheck {
     /// The sources that a client reaches and the node does not.
     private(set) var bypassed: Set<String> = []
     private let machine: Machine
+    private let routes: [OwnRoute]
     private let call: ClientSetup.NodeCall
 
     /// `configure` checks all sources in use. `update` checks only those whose pulls keep failing, so it sends no request
     /// on an idle machine.
-    init(on machine: Machine, call: @escaping ClientSetup.NodeCall) {
+    init(for clients: [RoutePlan.Client], on machine: Machine, call: @escaping ClientSetup.NodeCall) {
         self.machine = machine
         self.call = call
-        var sources = machine.clients.contains { $0 != .go } ? machine.facts.registries.map(\.text) : []
+        routes = OwnRoute.all(of: clients, on: machine)
+        let used = Set(routes.map(\.source))
+        var sources = machine.facts.registries.map(\.text).filter(used.contains)
+        // The users' go may use the node although root's does not.
         if machine.clients.contains(.go) { sources.append(UpstreamReach.modules) }
         if machine.task == .update {
             let suspects = try? ask(about: []).result(until: .now + Self.replyTime)?.get().suspects
@@ -58,14 +62,18 @@ struct UpstreamCheck {
         return reply.upstreams
     }
 
+    private func tryRoutes(to sources: [String]) -> RouteTrials {
+        RouteTrials(routes.filter { sources.contains($0.source) }, within: Self.timeout)
+    }
+
     private mutating func probe(_ sources: [String]) throws -> [String: UpstreamReach] {
         let first = ask(about: sources)
         let isSlow = first.result(until: .now + Self.headStart) == nil
-        let early = isSlow ? RouteTrials(to: sources, on: machine, within: Self.timeout) : nil
+        let early = isSlow ? tryRoutes(to: sources) : nil
         var found = try results(of: first, within: Self.timeout)
         let failed = sources.filter { found[$0]?.state == .unreachable }
         guard !failed.isEmpty else { return found }
-        let trials = early ?? RouteTrials(to: failed, on: machine, within: Self.timeout)
+        let trials = early ?? tryRoutes(to: failed)
         var advice: [String: String] = [:]
         for source in failed {
             advice[source] = trials.workingRoute(to: source)?.advice(
