@@ -12,6 +12,8 @@ package struct SetupPublisher {
     private static let pollInterval = Duration.seconds(2)
     /// While a problem lasts, the file is written this often, so that the update notices a repair.
     private static let retryInterval = Duration.seconds(300)
+    /// The same until an update has taken the suspects. systemd misses a change of the file while an update runs.
+    private static let suspectInterval = Duration.seconds(6)
     private static let source = ProblemSource.node("local clients")
 
     private let dataDirectory: String
@@ -19,7 +21,6 @@ package struct SetupPublisher {
     private var published: SetupFacts?
     private var publishedAt = ContinuousClock.now
     private var reportedCount = 0
-    private var hadSuspects = false
     /// False once a poll has found that the clients are not configured.
     private var isConfigured = true
 
@@ -88,9 +89,8 @@ package struct SetupPublisher {
         // A daemon has restarted, and its pulls can now be checked.
         let hasRestarted = state.current.count < min(state.all, reportedCount)
         reportedCount = state.current.count
-        let isRetry = (state.all > 0 || hasSuspects) && .now - publishedAt >= Self.retryInterval
-        let isDue = isRetry || hasSuspects && !hadSuspects
-        hadSuspects = hasSuspects
+        let age = ContinuousClock.now - publishedAt
+        let isDue = state.all > 0 && age >= Self.retryInterval || hasSuspects && age >= Self.suspectInterval
         if !configuration.lacksHeadOfficeNames {
             var facts = SetupFacts(configuration.clientFacts, of: configuration)
             let used = rolloutRegistries().intersection(facts.registries.map(\.text))
