@@ -53,7 +53,7 @@ package final class SiteNodeTransport: UpstreamTransport {
     private static func mayBeOfNode(_ failure: UpstreamFailure) -> Bool {
         switch failure {
         case .unreachable, .timeout, .cutShort: true
-        case .refused(let refusal): [401, 503].contains(refusal.status)
+        case .refused(let refusal): [401, 503].contains(refusal.status) && !refusal.reportsOutage
         case .backingOff, .tooLong, .unusable, .unable, .cancelled: false
         }
     }
