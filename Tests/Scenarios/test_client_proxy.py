@@ -14,6 +14,7 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
+from full_stores import enter_mount_namespace
 from harness import PROGRAM, ROOT, Scenario, basic, wait_until
 from networks import isolate
 from requirements import needs_root
@@ -240,6 +241,28 @@ class Docker(ProxyScenario):
         self.write("etc/edgenode/proxy/settings.json", "{")
         self.assertEqual(self.reached(registry), "registry", "corrupt settings")
         self.assertIn(f"502 Cannot connect to {OTHER}:1: Connection refused".encode(), self.request_tunnel(f"{OTHER}:1")[1])
+
+    def test_a_closed_https_port_lets_docker_try_plain_http(self):
+        self.start()
+        self.assertRegex(self.request_tunnel(f"{OTHER}:443")[1].decode(), "^HTTP/1.1 502 .*refused.*TLS handshake timeout")
+        # docker keeps a port that the image's name has, and gives up if there is no route.
+        for target in f"{OTHER}:5000", "198.51.100.1:443":
+            self.assertRegex(self.request_tunnel(target)[1].decode(), "^HTTP/1.1 502 (?!.*TLS)")
+
+    def test_dead_ipv6_addresses_do_not_delay_ipv4(self):
+        """Trying the IPv6 addresses first would take longer than the proxy's timeout."""
+        script = "ip link add v6 type veth peer void; ip link set void up; ip link set v6 up; ip address add 2001:db8::1/64 dev v6 nodad"
+        script += "; ip neighbor add 2001:db8::2 lladdr 02:00:00:00:00:02 dev v6; ip route add default via 2001:db8::2"
+        subprocess.run(["sh", "-ec", script], env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}, check=True)
+        addresses = [f"2001:db8:1::{number}" for number in range(1, 140)] + [REGISTRY]
+        self.write("hosts", "".join(f"{address} registry.test\n" for address in addresses))
+        enter_mount_namespace()
+        subprocess.run(["mount", "--bind", self.root / "hosts", "/etc/hosts"], check=True)
+        self.addCleanup(subprocess.run, ["umount", "/etc/hosts"], check=True)
+        self.assertEqual(socket.getaddrinfo("registry.test", 443)[0][0], socket.AF_INET6)
+        port = self.named_server("registry", REGISTRY).partition(":")[2]
+        self.start()
+        self.assertEqual(self.reached(f"registry.test:{port}"), "registry")
 
     def test_other_users_reach_nothing_and_the_node_is_not_sent_to_itself(self):
         registry, other = self.named_server("registry", REGISTRY), self.named_server("other", OTHER)

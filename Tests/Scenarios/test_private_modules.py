@@ -150,6 +150,12 @@ class Fallback(MachineScenario):
         self.edge.start()
         self.assert_only_public_modules_fall_back()
 
+    def test_only_public_modules_fall_back_from_a_node_without_upstreams(self) -> None:
+        self.edge.environment["EDGENODE_GO_UPSTREAMS"] = f"http://{PUBLIC}|http://127.0.0.1:1"
+        self.configure()
+        self.edge.start()
+        self.assert_only_public_modules_fall_back()
+
     def test_no_spelling_of_a_private_path_is_redirected(self) -> None:
         self.configure()
         private = [

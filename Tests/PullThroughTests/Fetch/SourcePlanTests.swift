@@ -218,20 +218,17 @@ import Upstream
         ] as [(UpstreamFailure, Int64)])
     func pullInProgressWaitsThroughNetworkOutage(failure: UpstreamFailure, seconds: Int64) {
         let bounds = Duration.seconds(seconds)..<Duration.seconds(seconds + 5)
-        for isDigestNamed in [true, false] {
-            let plan = SourcePlan(fallsBack: [true], isDigestNamed: isDigestNamed, isOfPull: true)
-            #expect(bounds.contains(timeout(plan, from: 0, failure)))
-        }
+        let plan = SourcePlan(fallsBack: [true], isDigestNamed: true, isOfPull: true)
+        #expect(bounds.contains(timeout(plan, from: 0, failure)))
     }
 
-    @Test func retriesNewModuleOnceAfterNetworkRecovers() {
-        var plan = SourcePlan(fallsBack: [true, false], isDigestNamed: false, isOfPull: true)
+    @Test func givesUpNewModuleWhenNoSourceAcceptsConnections() {
+        var plan = SourcePlan(fallsBack: [true, false], isDigestNamed: false)
         for source in 0...1 {
             #expect(plan.next(from: 0, now: now) == .ask(.init(source)))
             plan.failed(Self.timedOut)
         }
-        #expect(plan.next(from: 0, now: now) == .wait(.milliseconds(300)))
-        #expect(plan.next(from: 0, now: now) == .ask(.init(0)))
+        #expect(plan.next(from: 0, now: now) == .giveUp(Self.timedOut))
     }
 
     // MARK: bounds
