@@ -51,6 +51,8 @@ package struct SavedProxy: Codable, Sendable, Equatable {
         return SystemProxies(environment, exceptions: others).proxies
     }
 
+    package var hasLogin: Bool { proxies().contains { $0.credential != nil } }
+
     /// The URL without credentials.
     package var origin: String { proxy().map { "\($0.origin)" } ?? "" }
 

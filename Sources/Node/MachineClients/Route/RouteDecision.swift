@@ -66,10 +66,10 @@ struct RouteDecision: Codable, Equatable {
         let configured = node.sources.registries[name] ?? []
         if !configured.isEmpty, configured != [name], route.sources.starts(with: configured) { return nil }
         if let limitation = route.limitation { return limitation }
-        if let adoption, route.sources.starts(with: adoption.sources), node.audience == .machine {
+        if let adoption, route.sources.starts(with: adoption.sources) {
             return nil
         }
-        if let adoption, node.audience == .machine {
+        if let adoption {
             return "it has the mirror \(own), and the node uses that of \(adoption.client.rawValue), "
                 + "\(Self.text(of: adoption.sources)); give both the same mirror"
         }

@@ -35,7 +35,11 @@ struct RoutePlan {
         guard node.audience.followsMachineRoute else { return }
         var seen: Set<RegistryHost> = []
         for registry in clients.flatMap(\.registries).map(\.registry) where seen.insert(registry).inserted {
-            adoptMirrors(of: registry)
+            if node.audience == .machine {
+                adoptMirrors(of: registry)
+            } else {
+                adoptSitesMirrors(of: registry)
+            }
             adoptAuthorities(of: registry, certificates)
         }
         adoptModuleProxies()
@@ -61,26 +65,33 @@ struct RoutePlan {
     /// If the clients disagree, docker decides, because containerd and often skopeo are installed beside it unused. Without
     /// docker, a mirror shows which client is in use.
     private mutating func adoptMirrors(of registry: RegistryHost) {
+        guard decision.node.sources.registries[registry.text] == nil else { return }
         let usable = routes(to: registry).filter {
             $0.route.limitation == nil && decision.proxyConflicts[$0.client] == nil
         }
-        let node = decision.node
-        let chosen: (client: MachineClient, route: RegistryRoute)?
-        if node.audience == .machineAtSite {
-            // These servers only stand in for the site while it is down.
-            chosen = usable.first {
-                !$0.route.isDirect && decision.obstacle(for: $0.client, on: $0.route) == nil
-            }
-        } else if node.sources.registries[registry.text] == nil {
-            chosen = usable.first { $0.client == .docker } ?? usable.first { !$0.route.isDirect }
-        } else {
-            chosen = nil
-        }
-        guard let chosen, !chosen.route.isDirect else { return }
+        guard
+            let chosen = usable.first(where: { $0.client == .docker })
+                ?? usable.first(where: { !$0.route.isDirect }),
+            !chosen.route.isDirect
+        else { return }
         route.registries[registry.text] = chosen.route.servers
         addDirect(chosen.route.mirrorOrigins, of: chosen.client)
-        guard node.audience == .machine else { return }
         decision.registries[registry.text] = .init(client: chosen.client, sources: chosen.route.sources)
+    }
+
+    /// While its site is down, a client node asks the servers that the site shares with a client, and no others.
+    private mutating func adoptSitesMirrors(of registry: RegistryHost) {
+        let shared = routes(to: registry).first {
+            !$0.route.isDirect && decision.obstacle(for: $0.client, on: $0.route) == nil
+        }
+        guard let shared, let count = decision.node.sources.registries[registry.text]?.count else { return }
+        var servers = shared.route.servers
+        if servers.mirrors.indices.contains(count - 1) {
+            servers.server = servers.mirrors[count - 1]
+            servers.mirrors = Array(servers.mirrors.prefix(count - 1))
+        }
+        route.registries[registry.text] = servers
+        addDirect(shared.route.mirrorOrigins, of: shared.client)
     }
 
     private mutating func adoptAuthorities(of registry: RegistryHost, _ certificates: (String) -> [String]) {
@@ -128,6 +139,8 @@ struct RoutePlan {
             }
             guard value("HTTPS_PROXY") != nil else { continue }
             let proxy = SavedProxy(ofClient: client.variables)
+            // A client node needs a proxy only while its site is down, which is not worth a password.
+            if node.audience == .machineAtSite, proxy?.hasLogin == true { continue }
             if let proxy, node.audience.followsMachineRoute, (route.proxy ?? proxy).origin == proxy.origin {
                 var merged = route.proxy ?? proxy
                 merged.merge(proxy)
@@ -150,7 +163,7 @@ struct RoutePlan {
                 "it has the proxy \(proxy.origin), and the node uses \(adopted.origin); give all clients the same proxy"
         }
         let login =
-            proxy.proxy()?.credential == nil
+            !proxy.hasLogin
             ? "" : " (with upstream.proxy_user and upstream.proxy_password_file)"
         return "it has the proxy \(proxy.origin), and \(decision.audienceText)"
             + decision.remedy("upstream.proxy = \(StringLiteral.quoted(proxy.origin))") + login
