@@ -235,6 +235,12 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             request, credentials, to: url, isOwn: isOwn, as: configuration.userAgent, tls: tls)
         if let server = configuration.pinnedServer { message.url = server.location(of: url).description }
         var way = proxied.proxyClient(to: url.origin)
+        if let way, let attempt = request.connection, !connections.isSlow(url.origin) {
+            // A request that fails fast needs the rest of its time for the direct connection.
+            attempt.begin(timeout: configuration.connectTimeout)
+            await proxied.checkPresence(
+                of: way, for: request.url.origin, within: configuration.connectTimeout / 3, group: group)
+        }
         let isBypassing = way.map { proxied.isBypassed($0, for: request.url.origin) } ?? false
         if isBypassing { way = nil }
         var repeats = 0

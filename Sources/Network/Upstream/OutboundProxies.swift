@@ -2,6 +2,7 @@ import AsyncHTTPClient
 import Glibc
 import NIOCore
 import NIOPosix
+import Support
 import Synchronization
 
 /// The clients for all outbound proxies. When a proxy rejects the node's credentials, their file is reloaded.
@@ -12,13 +13,17 @@ final class OutboundProxies: Sendable {
         var previous: [ProxiedClient] = []
         /// The proxies that have accepted no connection, and until when they are assumed to stay away.
         var absentUntil: [UpstreamOrigin: ContinuousClock.Instant] = [:]
+        /// When `checkPresence` has last reached each proxy.
+        var lastSeen: [UpstreamOrigin: ContinuousClock.Instant] = [:]
     }
 
     private static let absenceLifetime = Duration.seconds(30)
+    private static let presenceLifetime = Duration.seconds(10)
 
     private let proxies: Reloadable<[OutboundProxy]>
     private let make: @Sendable ([OutboundProxy]) throws(UpstreamClientError) -> [ProxiedClient]
     private let state: Mutex<State>
+    private let presenceChecks = SingleFlight<UpstreamOrigin, Void>()
 
     /// - Parameters:
     ///   - read: Reloads the proxies and their credentials. Returns nil if that fails.
@@ -42,6 +47,27 @@ final class OutboundProxies: Sendable {
     func isBypassed(_ way: ProxiedClient, for upstream: UpstreamOrigin) -> Bool {
         guard way.proxy.directFallback.includes(upstream) else { return false }
         return state.withLock { $0.absentUntil[way.proxy.origin] }.map { $0 > .now } ?? false
+    }
+
+    /// Finds out whether a proxy that `upstream` may go around accepts connections, sooner than a request would.
+    func checkPresence(
+        of way: ProxiedClient, for upstream: UpstreamOrigin, within timeout: Duration,
+        group: any EventLoopGroup
+    ) async {
+        let proxy = way.proxy.origin
+        let isSeen = state.withLock { $0.lastSeen[proxy] }.map { .now - $0 < Self.presenceLifetime } ?? false
+        guard way.proxy.directFallback.includes(upstream), !isSeen, !isBypassed(way, for: upstream) else {
+            return
+        }
+        _ = try? await presenceChecks.run(proxy) {
+            do {
+                let bootstrap = ClientBootstrap(group: group).connectTimeout(TimeAmount(timeout))
+                try await bootstrap.connect(host: proxy.host, port: proxy.port).get().close(promise: nil)
+                self.state.withLock { $0.lastSeen[proxy] = .now }
+            } catch {
+                self.note(error, of: way)
+            }
+        }
     }
 
     /// Notes a failure on the way through a proxy. A proxy that answers with a refusal is not absent.
