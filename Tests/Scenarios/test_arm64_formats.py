@@ -62,6 +62,7 @@ SCENARIOS = {
     "member-trust": ["test_client_trust_formats.Stored.test_the_ledger_connects_a_client_node_to_a_member_that_it_has_never_met"],
     "name-records": ["test_mutable_names.Tags.test_the_released_record_is_read"],
     "other-zone-bytes": ["test_wan_usage.StoredReports.test_a_report_has_the_content_for_other_zones"],
+    "outage-hosts": ["test_hosts_entries.Files.test_reformatted_lines_are_removed_and_the_file_keeps_its_attributes"],
     "partial-offer": ["test_partials.Offers.test_the_stored_offer_is_served"],
     "platform-claims": ["test_guests.Platforms.test_the_stored_claims_apply"],
     "platforms": ["test_stock.Stocking.test_the_released_formats_open"],

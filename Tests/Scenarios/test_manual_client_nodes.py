@@ -28,7 +28,6 @@ class ClientNodes(ChapterScenario):
         page.eventually(till.run, "Join a machine", 1)
         for heading in "What is installed", "What is configured", "go", "docker's proxy":
             page.run(till.run, heading)
-        page.eventually(till.run, "Pulls without DNS")
 
     def run_a_release(self):
         """The machines have no Docker Compose, so the program only pulls. test_run_rules.py runs the one of the chapter."""
@@ -47,6 +46,7 @@ class ClientNodes(ChapterScenario):
         self.till.run("echo 'options timeout:30 attempts:5' >>/etc/resolv.conf && docker rmi nginx:1.27 && systemctl restart docker")
         shop.cut_link()
         self.till.run("timeout 28 docker pull nginx:1.27")
+        self.page.eventually(self.till.run, "Pulls without DNS")
         shop.restore_link()
         self.till.run("sed -i /^options/d /etc/resolv.conf")
 

@@ -90,6 +90,12 @@ class Shop(unittest.TestCase):
     def hosts_entry(self):
         return re.findall(rf"(?m)^(\S+) {REGISTRY}\b", self.till.run("cat /etc/hosts"))
 
+    def wait_for_address(self):
+        saved = "cat /var/lib/edgenode-hosts/addresses.json"
+        wait_until(lambda: REGISTRY in self.till.run(saved, check=False), "the till knows the registry's address")
+        # dockerd caches /etc/hosts for five seconds, and may have read it before the address was known.
+        time.sleep(6)
+
     @contextmanager
     def dead_link(self):
         self.shop.cut_link()
@@ -151,7 +157,7 @@ class Lifetime(Shop):
             dpkg-deb -R edgenode.deb tree && printf '#!/bin/sh\\nexit 1\\n' >tree/usr/bin/edgenode && dpkg-deb -Znone -b tree broken.deb
             dpkg -i broken.deb && dpkg -i broken.deb && systemctl stop edgenode edgenode-proxy.service""")
         self.pull(OTHER)
-        self.assertEqual(self.hosts_entry(), [])
+        self.assertNotIn("edgenode", self.till.run("cat /etc/hosts"))
 
 
 class OwnProxy(Shop):
@@ -169,7 +175,7 @@ class OwnProxy(Shop):
         wait_until(lambda: "127.0.0.1:3129" in till.run("docker pull outside.example/app", check=False), "the new proxy applies")
 
         self.roll_out("base", f"{LATER}/retail/base:1")
-        wait_until(lambda: LATER in till.run("cat /etc/hosts"), "the till learns of the registry")
+        wait_until(lambda: LATER in till.run("cat /var/lib/edgenode-hosts/addresses.json"), "the till learns of the registry")
         till.run("systemctl restart docker")
         with self.dead_link():
             till.run(f"mkdir context && printf 'FROM {LATER}/retail/base:1\\nCOPY Dockerfile /\\n' >context/Dockerfile")
@@ -197,31 +203,33 @@ class DeadDNS(Shop):
         self.check_resolver("systemd-resolved", "198.51.100.55")
 
         till.run(f"echo 192.0.2.7 {REGISTRY} >>/etc/hosts")
-        wait_until(lambda: self.hosts_entry() == ["192.0.2.7"], "the user's entry wins")
+        with self.dead_link():
+            wait_until(lambda: "quay.io" in till.run("cat /etc/hosts"), "the till notices the outage")
+            self.assertEqual(self.hosts_entry(), ["192.0.2.7"])
         till.run("systemctl mask --now edgenode-hosts && edgenode clients configure")
         self.assertNotIn("edgenode", till.run("cat /etc/hosts"))
 
     def check_resolver(self, resolver, new_address):
         till = self.till
-        wait_until(self.hosts_entry, "the registry has an entry")
-        # dockerd caches /etc/hosts for five seconds, and may have read it just before the entry was written.
-        time.sleep(6)
+        self.wait_for_address()
         with self.dead_link():
             self.assert_quick(f"{resolver}, right after the link has died")
             # As after a boot, only the disk knows the addresses.
             till.run("systemctl stop edgenode")
             wait_until(lambda: not self.hosts_entry(), "the entries go with the service")
-            drop_in = "/run/systemd/system/docker.service.d/entry.conf"
-            till.run(f"mkdir -p $(dirname {drop_in}) && cat >{drop_in}", f"[Service]\nExecStartPre=/bin/grep -q {REGISTRY} /etc/hosts\n")
-            till.run("systemctl daemon-reload && systemctl stop docker && systemctl start edgenode docker")
-            till.run(f"rm {drop_in} && systemctl daemon-reload")
+            till.run("systemctl stop docker && systemctl start edgenode docker")
             self.assert_quick(f"{resolver}, after a restart")
+            self.office.run(f"ip address add {new_address}/24 dev eth0")
+            self.set_registry_address(new_address)
+            wait_until(lambda: "quay.io" in till.run("cat /etc/hosts"), "the built-in registries get entries")
 
-        self.office.run(f"ip address add {new_address}/24 dev eth0")
-        self.set_registry_address(new_address)
-        till.run(f"ip route replace unreachable {self.hosts_entry()[0]}" if self.hosts_entry() != [self.office.address] else "true")
+        start = time.monotonic()
+        wait_until(lambda: not self.hosts_entry() and "quay.io" not in till.run("cat /etc/hosts"), "the entries go")
+        seconds = time.monotonic() - start
+        print(f"{resolver}, until the entries have gone: {seconds:.1f}", file=sys.stderr)
+        self.assertLess(seconds, 15)
+        wait_until(lambda: new_address in till.run(f"getent hosts {REGISTRY}"), "programs follow the DNS", seconds=15)
         self.pull(OTHER)
-        wait_until(lambda: self.hosts_entry() == [new_address], "the entry follows the DNS", seconds=360)
 
     def assert_quick(self, situation):
         seconds = {client: round(self.pull(RELEASE, client), 1) for client in PULLS}
@@ -242,8 +250,6 @@ class Downgrade(Shop):
 
         till.run("dpkg -i edgenode.deb")
         self.assertEqual(till.run(DOCKERD), dockerd)
-        wait_until(self.hosts_entry, "the registry has an entry")
-        # dockerd caches /etc/hosts for five seconds, and may have read it just before the entry was written.
-        time.sleep(6)
+        self.wait_for_address()
         with self.dead_link():
             self.pull(RELEASE)
