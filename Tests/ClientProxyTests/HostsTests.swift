@@ -74,7 +74,7 @@ import Testing
         ("exec app npm run build", false),
     ])
     func recognizesCommandsThatMayPull(line: String, mayPull: Bool) {
-        #expect(DockerCommands.mayPull(line.split(separator: " ").map(String.init)) == mayPull)
+        #expect(DockerCommands.mayPull("docker", line.split(separator: " ").map(String.init)) == mayPull)
     }
 
     @Test func findsTheRegistriesInTheArguments() {

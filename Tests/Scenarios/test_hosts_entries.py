@@ -10,6 +10,7 @@ from internet import Internet, serve_dns
 from machines import Machine
 from networks import Network, ShopNetwork
 from requirements import needs_root, needs_tools
+from site_cache import MODULES
 from wan import Host
 
 OWN, USED, UNUSED = "registry.corp.example", "ghcr.io", "quay.io"
@@ -28,7 +29,7 @@ class Office(unittest.TestCase):
 
     def setUp(self) -> None:
         wan = Network(self, "198.51.100")
-        self.internet = Internet(self, wan, {}, [OWN, USED, UNUSED, "docker.io"])
+        self.internet = Internet(self, wan, MODULES, [OWN, USED, UNUSED, "docker.io"])
         self.internet.add_image("app:1", layer_count=1)
         self.lan = ShopNetwork(self, wan)
         self.queries: list[str] = []
@@ -84,9 +85,9 @@ class OneMachine(Office):
 
     def pulls_do_not_wait(self) -> None:
         pc = self.pc
-        # dockerd reads both files again after a restart.
-        pc.run(f"{PATIENT} && systemctl restart docker")
         self.silence_dns()
+        # As after a boot, only the disk knows the addresses.
+        pc.run(f"systemctl stop docker edgenode && {PATIENT} && systemctl start edgenode docker")
         for registry in OWN, USED:
             self.pull(pc, registry)
         self.assertEqual(self.entries(pc), dict.fromkeys((OWN, USED), self.internet.address))

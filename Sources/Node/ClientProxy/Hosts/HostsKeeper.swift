@@ -40,11 +40,10 @@ package struct HostsKeeper {
         savedAddresses = plan.addresses
         programs = try OpenWatch(DockerCommands.programs)
         let signals = try OpenWatch([HostsSignals.directory])
-        try Thread(name: "commands") { [inbox, programs] in
-            var commands = DockerCommands()
+        try Thread(name: "commands") { [inbox, programs, initial = DockerCommands()] in
+            var commands = initial
             while true {
-                _ = programs.next()
-                commands.search { command in inbox.update { $0.append(.command(command)) } }
+                commands.search(after: programs) { command in inbox.update { $0.append(.command(command)) } }
             }
         }.detach()
         try Thread(name: "signals") { [inbox] in

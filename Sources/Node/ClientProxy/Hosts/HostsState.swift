@@ -36,9 +36,11 @@ package enum HostsState {
 
     /// Removes all other entries from the containers' copies of /etc/hosts.
     static func cleanCopies(keeping entries: [String: [String]], settings: ProxySettings?) {
+        let registries = registries(in: settings)
         for var copy in HostsFile.copies(
             inDockerRoot: settings?.dockerRoot ?? ProxySettings.defaultDockerRoot)
         {
+            copy.registries = registries
             // A container can be removed at any time, and can put anything into its copy.
             guard let own = try? copy.read().own, !own.isEmpty else { continue }
             _ = try? copy.write(own.filter { Set($0.value) == Set(entries[$0.key] ?? []) })
@@ -47,7 +49,11 @@ package enum HostsState {
 
     private static func systemFile(settings: ProxySettings?) -> HostsFile {
         var file = HostsFile()
-        file.registries = Set(addresses.keys).union(settings?.hostNames ?? [])
+        file.registries = registries(in: settings)
         return file
+    }
+
+    private static func registries(in settings: ProxySettings?) -> Set<String> {
+        Set(addresses.keys).union(settings?.hostNames ?? [])
     }
 }

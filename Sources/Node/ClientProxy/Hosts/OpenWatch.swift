@@ -25,6 +25,12 @@ struct OpenWatch: Sendable {
         for path in paths { inotify_add_watch(file.descriptor, path, UInt32(IN_OPEN)) }
     }
 
+    /// Blocks until `next` would return at once, or the time has passed.
+    func hasNext(within timeout: Duration) -> Bool {
+        var events = [pollfd(fd: file.descriptor, events: Int16(POLLIN), revents: 0)]
+        return StreamSocket.wait(for: &events, until: .now + timeout)
+    }
+
     /// Blocks until files have been opened, and returns their names in the directory. That of a watched file is empty.
     func next() -> Set<String> {
         var buffer = [UInt8](repeating: 0, count: 4096)

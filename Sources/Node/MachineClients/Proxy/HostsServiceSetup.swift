@@ -52,12 +52,13 @@ struct HostsServiceSetup {
                 })
         default: break
         }
-        addCleanup(to: &plan)
+        // Release 0.6.0 leaves the lines that another program has reformatted.
+        if !machine.isActive(Self.unit) { addCleanup(to: &plan) }
     }
 
-    /// Removes the entries that the service has left, as release 0.6.0 does after another program has reformatted them.
+    /// Removes the service's entries while the settings still have its names.
     func addCleanup(to plan: inout ClientPlan) {
-        guard machine.root.isLive, HostsState.hasEntries, !machine.isActive(Self.unit) else { return }
+        guard machine.root.isLive, HostsState.hasEntries else { return }
         plan.commands.append(
             PlannedCommand("remove edgenode's entries from /etc/hosts", .beforeFiles) { _ in
                 try HostsState.removeEntries()
