@@ -6,7 +6,7 @@ import Upstream
 
 /// Gives a buildkitd that runs as a daemon of its own the mirror. The builder inside dockerd uses docker's settings.
 struct BuildKitSetup {
-    static let path = "/etc/buildkit/buildkitd.toml"
+    static let path = MachineClient.buildKitConfig
 
     let machine: Machine
 

@@ -7,7 +7,7 @@ import Support
 
 /// Gives containerd's tools the mirror, and makes its CRI plugin read the same files.
 struct ContainerdSetup {
-    private static let configFile = "/etc/containerd/config.toml"
+    private static let configFile = MachineClient.containerdConfig
     private static let standardDirectories = [MachineClient.containerdHosts, MachineClient.dockerHosts]
 
     let machine: Machine

@@ -8,7 +8,7 @@ struct RancherSetup {
     let machine: Machine
     let client: MachineClient
 
-    private var path: String { "/etc/rancher/\(client.rawValue)/registries.yaml" }
+    private var path: String { client.rancherRegistries }
 
     var routes: [RegistryRoute] {
         let root = try? YAMLNode.root(of: machine.text(path) ?? "", in: path)

@@ -13,6 +13,11 @@ package enum MachineClient: String, Codable, CaseIterable, Sendable {
     static let dockerHosts = "/etc/docker/certs.d"
     static let containerdHosts = "/etc/containerd/certs.d"
     static let containerdSocket = "/run/containerd/containerd.sock"
+    static let containerdConfig = "/etc/containerd/config.toml"
+    static let buildKitConfig = "/etc/buildkit/buildkitd.toml"
+
+    /// The file in which K3s or RKE2 has its mirrors.
+    var rancherRegistries: String { "/etc/rancher/\(rawValue)/registries.yaml" }
 
     /// The client is installed if one of these programs is.
     var programs: [String] {

@@ -92,7 +92,9 @@ struct ProxySetup {
     private var routeFiles: [String] {
         guard machine.records.route != nil else { return [] }
         var paths = [MachineRoute.path(in: machine.dataDirectory), "/etc/environment", "/etc/profile.d"]
-        if machine.clients.contains(.containerd) { paths.append("/etc/containerd/config.toml") }
+        if machine.clients.contains(.containerd) { paths.append(MachineClient.containerdConfig) }
+        if machine.clients.contains(.buildkit) { paths.append(MachineClient.buildKitConfig) }
+        paths += machine.clients.filter { $0 == .k3s || $0 == .rke2 }.map(\.rancherRegistries)
         // A daemon takes a new proxy when it restarts. The drop-in of docker's proxy starts the update itself.
         if machine.docker?.usesHostsFiles == true { paths.append(DockerDaemon.pidFile) }
         if machine.docker == nil, machine.clients.contains(.containerd) {

@@ -11,6 +11,7 @@ struct ModuleRoute: Equatable {
         /// The character after the entry.
         let separator: Character
 
+        var isStandard: Bool { origin.host == "proxy.golang.org" }
         var isPublic: Bool { ModuleUpstreams.publicHosts.contains(origin.host) }
     }
 

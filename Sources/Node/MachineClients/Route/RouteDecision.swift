@@ -119,7 +119,7 @@ struct RouteDecision: Codable, Equatable {
             !source.proxies.isEmpty && route.proxies.map(\.url).starts(with: source.proxies.map(\.url))
         if route.isPublic {
             // The public proxies have the same content, but a machine may reach only the one that its user has chosen.
-            let acceptsAny = first.url == ModuleRoute.standardProxy || node.hasParent || hasPrivateModules
+            let acceptsAny = first.isStandard || node.hasParent || hasPrivateModules
             if source.proxies.first?.url == first.url || acceptsAny && (source.isPublic || !isAdopted) {
                 return nil
             }
