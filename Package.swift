@@ -653,7 +653,7 @@ let testSuites: [Target] = [
     tests("NodeLoggingTests", ["Logging", "NodeLogging", "NodeTestSupport", "PullThrough"]),
     tests("ProblemsTests", ["Problems", "ProblemTestSupport", "Logging"]),
     tests("ClientProxyTests", ["ClientProxy"]),
-    tests("MachineClientsTests", ["MachineClients", "OCI", "Support", "NodeTestSupport"]),
+    tests("MachineClientsTests", ["MachineClients", "NodeConfig", "OCI", "Support", "NodeTestSupport"]),
     tests("ContainerdConfigTests", ["ContainerdConfig", "NodeConfig"]),
     tests(
         "ClientConfigTests",

@@ -59,6 +59,7 @@ SCENARIOS = {
     "machine-clients": ["test_machine_clients.Files.test_the_released_formats_open"],
     "module-fallback": ["test_private_modules.PrintedSettings.test_the_first_format_of_unpublished_patterns_is_read"],
     "member-histories": ["test_discovery.Departed.test_the_stored_histories_apply"],
+    "machine-route": ["test_machine_route.OwnMachine.test_the_released_formats_open"],
     "member-trust": ["test_client_trust_formats.Stored.test_the_ledger_connects_a_client_node_to_a_member_that_it_has_never_met"],
     "name-records": ["test_mutable_names.Tags.test_the_released_record_is_read"],
     "other-zone-bytes": ["test_wan_usage.StoredReports.test_a_report_has_the_content_for_other_zones"],

@@ -33,17 +33,17 @@ int fsync(int descriptor) {
 }
 """
 USER = 1000 if os.geteuid() == 0 else os.geteuid()
-# A machine with every client, and settings of its own for each.
+# A machine with every client, and settings of its own for each. Its mirror is the source that `RootScenario` gives the node.
 MACHINE = {
     **dict.fromkeys((f"usr/bin/{name}" for name in ("dockerd", "containerd", "kubelet", "podman", "go", "buildkitd", "k3s")), ""),
     "etc/passwd": f"daemon:x:1:1::/usr/sbin:/bin/false\nann:x:{USER}:{USER}::/home/ann:/bin/sh\ngone:x:1001:1001::/home/gone:/bin/sh\n",
     "etc/skel/.profile": "",
-    DAEMON: '{\r\n\t"log-opts": {"max-size": "10m"},\r\n\t"registry-mirrors": ["https://mirror.test"]\r\n}',
+    DAEMON: '{\r\n\t"log-opts": {"max-size": "10m"},\r\n\t"registry-mirrors": ["http://127.0.0.1:1"]\r\n}',
     "etc/containerd/config.toml": 'version = 2\n[plugins."io.containerd.grpc.v1.cri".registry]\n  config_path = ""',
-    OWN_HOSTS: 'server = "https://b.test"\n\n[host."https://mirror.test"]\n  ca = "own.crt"\n',
+    OWN_HOSTS: 'server = "https://b.test"\n\n[host."http://127.0.0.1:1"]\n  ca = "own.crt"\n',
     "etc/containers/registries.conf": '[[registry]]\nlocation = "a.test"\ninsecure = true\n',
     "etc/buildkit/buildkitd.toml": 'debug = true\n[registry."a.test"]\n  insecure = true\n',
-    "etc/rancher/k3s/registries.yaml": "configs:\n  a.test:\n    auth: {username: till, password: x}\nmirrors:\n    b.test:\n        endpoint: [https://mirror.test]\n",
+    "etc/rancher/k3s/registries.yaml": "configs:\n  a.test:\n    auth: {username: till, password: x}\nmirrors:\n    b.test:\n        endpoint: [http://127.0.0.1:1]\n",
     GO_ENV: "GOPRIVATE=git.test\nGOFLAGS=-mod=mod",
 }
 
@@ -123,8 +123,8 @@ class Files(RootScenario):
             return tomllib.loads((root / name).read_text())
 
         url = f"http://{self.address}"
-        self.assertEqual(json.loads(after["etc/managed.json"][0]), {"log-opts": {"max-size": "10m"}, "registry-mirrors": [url, "https://mirror.test"]})
-        self.assertEqual(list(toml(OWN_HOSTS)["host"]), [f"{url}/v2/b.test", "https://mirror.test"])
+        self.assertEqual(json.loads(after["etc/managed.json"][0]), {"log-opts": {"max-size": "10m"}, "registry-mirrors": [url, "http://127.0.0.1:1"]})
+        self.assertEqual(list(toml(OWN_HOSTS)["host"]), [f"{url}/v2/b.test", "http://127.0.0.1:1"])
         self.assertEqual(toml("etc/containerd/config.toml")["plugins"]["io.containerd.grpc.v1.cri"]["registry"], {"config_path": "/etc/containerd/certs.d"})
         self.assertEqual([table["prefix"] for table in toml(DROP_IN)["registry"] if table.get("insecure")], ["a.test"])
         self.assertEqual(toml("etc/buildkit/buildkitd.toml")["registry"]["a.test"], {"mirrors": [self.address], "insecure": True})
@@ -161,12 +161,12 @@ class Files(RootScenario):
         self.assertEqual((root / DAEMON).read_text(), json.dumps({**json.loads(MACHINE[DAEMON]), "debug": True}, indent=4))
 
     def test_docker_with_the_containerd_store_keeps_its_mirrors_and_insecure_registries(self):
-        settings = '{"features": {"containerd-snapshotter": true}, "registry-mirrors": ["https://mirror.test"], "insecure-registries": ["a.test"]}'
+        settings = '{"features": {"containerd-snapshotter": true}, "registry-mirrors": ["http://127.0.0.1:1"], "insecure-registries": ["a.test"]}'
         root = self.root({"usr/bin/dockerd": "", DAEMON: settings, "etc/docker/certs.d/b.test/ca.crt": ""})
         self.clients("configure", root)
         hub, insecure, private = (tomllib.loads((root / f"etc/docker/certs.d/{name}/hosts.toml").read_text()) for name in ("docker.io", "a.test", "b.test"))
         self.assertEqual((root / DAEMON).read_text(), settings)
-        self.assertEqual(list(hub["host"]), [f"http://{self.address}/v2/docker.io", "https://mirror.test"])
+        self.assertEqual(list(hub["host"]), [f"http://{self.address}/v2/docker.io", "http://127.0.0.1:1"])
         self.assertEqual((insecure["server"], insecure["host"]["https://a.test"]["skip_verify"]), ("http://a.test", True))
         self.assertEqual((private["server"], private["ca"], private["capabilities"]), ("https://b.test", ["/etc/docker/certs.d/b.test/ca.crt"], ["pull", "resolve", "push"]))
 
