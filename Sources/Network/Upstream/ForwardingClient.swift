@@ -91,6 +91,9 @@ package final class ForwardingClient: Sendable {
     private static let connectTimeout = Duration.seconds(15)
     /// A registry can take minutes to commit a large upload.
     private static let stallTimeout = Duration.seconds(600)
+    /// A connection serves only requests that follow each other closely, as in one push. If the server has moved since, a
+    /// request on an older connection would wait for `stallTimeout`, where dockerd itself connects again.
+    private static let idleTimeout = Duration.seconds(1)
 
     private let tls: TLSConfiguration
     private let range: AddressRange
@@ -109,6 +112,7 @@ package final class ForwardingClient: Sendable {
         timeout.write = TimeAmount(Self.stallTimeout)
         var configuration = HTTPClient.Configuration.base(tls: tls, connectionsPerHost: 512, timeout: timeout)
         configuration.httpVersion = .http1Only
+        configuration.connectionPool.idleTimeout = TimeAmount(Self.idleTimeout)
         proxied = try proxies.map { [configuration] (proxy) throws(UpstreamClientError) in
             try ProxiedClient(proxy, group: group, configuration: configuration, logger: logger)
         }
