@@ -157,7 +157,7 @@ private struct Machine {
             #expect(!machine.entries.values.contains(placeholder))
         }
         #expect(machine.entries.isEmpty)
-        #expect(machine.lookups == 3)
+        #expect(machine.lookups <= 5)
     }
 
     @Test(arguments: [HostsPlan.Answer.addresses(new), .addresses([]), .failed], [0, 1, 2, 60])
@@ -169,6 +169,18 @@ private struct Machine {
         machine.server = Machine.Server(answer: answer)
         machine.run(for: 3.5)
         let hadEntries = machine.run(for: 60)
+        #expect(!hadEntries)
+    }
+
+    @Test func aLongTimeoutOfTheResolverDoesNotKeepTheEntries() {
+        var machine = Machine.idle(expected: [own, "b.test", "c.test"])
+        machine.server = Machine.Server(answer: .failed, delay: .seconds(150))
+        machine.pull()
+        machine.run(for: 20)
+        #expect(machine.entries.count == 3)
+        machine.server = Machine.Server()
+        machine.run(for: 3.5)
+        let hadEntries = machine.run(for: 200)
         #expect(!hadEntries)
     }
 

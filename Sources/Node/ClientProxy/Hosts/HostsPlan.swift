@@ -45,6 +45,12 @@ struct HostsPlan {
             isUnconfirmed = false
             settled = now
         }
+
+        mutating func giveUp(at now: Instant) {
+            settle(at: now)
+            isDue = false
+            failures += 1
+        }
     }
 
     /// The address of a name whose real one is unknown. Connections to it fail at once.
@@ -147,7 +153,8 @@ struct HostsPlan {
             names[lookup.name] = state
             return
         }
-        if state.hasTimedOut { endTimeouts(at: now, asksAgain: true) }
+        let hasOvertaken = state.waitingSince.map { lookup.start >= $0 + Self.probeInterval } ?? false
+        if state.hasTimedOut || hasOvertaken && answer != .failed { endSilence(at: now) }
         state.settle(at: now)
         state.isDue = false
         state.failures = answer == .failed ? state.failures + 1 : 0
@@ -163,7 +170,9 @@ struct HostsPlan {
 
     /// Returns the lookups to start now. Pass each result to `record`.
     mutating func takeLookups(at now: Instant) -> [Lookup] {
-        if !hasDemand(at: now) { endTimeouts(at: now, asksAgain: false) }
+        if !hasDemand(at: now) {
+            for (name, state) in names where state.hasTimedOut { names[name]?.giveUp(at: now) }
+        }
         let silence = startOfSilence(at: now)
         let probed = takeProbes(at: now)
         let due = names.filter { name, state in
@@ -248,8 +257,10 @@ struct HostsPlan {
 
     /// The watched names take turns separately, so that the many others do not delay them.
     private mutating func takeProbes(at now: Instant) -> [String] {
-        let silent = names.filter(\.value.hasTimedOut).keys
-        guard !silent.isEmpty, lastProbe.map({ now >= $0 + Self.probeInterval }) ?? true else { return [] }
+        // A resolver with long timeouts would notice the DNS's return late.
+        let silent = names.filter { $1.waitingSince.map { now >= $0 + Self.probeInterval } ?? false }.keys
+        guard hasDemand(at: now), !silent.isEmpty, lastProbe.map({ now >= $0 + Self.probeInterval }) ?? true
+        else { return [] }
         lastProbe = now
         return leastRecentlyAsked(among: silent.filter(isWatched))
             + leastRecentlyAsked(among: silent.filter { !isWatched($0) })
@@ -263,11 +274,11 @@ struct HostsPlan {
         return (unasked ?? oldest?.1).map { [$0] } ?? []
     }
 
-    private mutating func endTimeouts(at now: Instant, asksAgain: Bool) {
-        for (name, state) in names where state.hasTimedOut {
-            names[name]?.settle(at: now)
-            names[name]?.isDue = asksAgain
-            names[name]?.failures += 1
+    /// The DNS has returned, so the other silent names lose their entries and are looked up again.
+    private mutating func endSilence(at now: Instant) {
+        for (name, state) in names where state.isOverdue(at: now) {
+            names[name]?.giveUp(at: now)
+            names[name]?.isDue = true
         }
     }
 }
