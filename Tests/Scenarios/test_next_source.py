@@ -4,6 +4,7 @@ Every address belongs to the test's network namespace, whose firewall drops the 
 time limits only tell one wait of 4 s from several.
 """
 
+import json
 import re
 import subprocess
 import tempfile
@@ -11,7 +12,7 @@ import time
 from pathlib import Path
 
 from checksum_database import NAME, ChecksumDatabase
-from client_nodes import ClientNodeScenario
+from client_nodes import ClientNodeScenario, data_directory
 from harness import Scenario, wait_until
 from networks import isolate
 from requirements import needs_root, needs_tools
@@ -135,6 +136,21 @@ class Outage(Firewalled):
         node = self.node(f'[go]\nupstreams = "{upstream.url}"\nsumdb_wait = "200ms"\n{self.dead_database}')
         self.expect_build(f"{node.url}|{self.next.url}")
         self.assertEqual([path for _, path, _ in self.next.requests if path.endswith(".zip")], [])
+
+
+class AbsentProxy(Firewalled):
+    def test_the_first_request_goes_around_it(self):
+        upstream = self.serve(type("RemoteProxy", (Proxy,), {"address": "198.51.100.1"})(self.database))
+        node = self.node()
+        data_directory(node).mkdir(parents=True, mode=0o700)
+        route = {"version": 1, "withoutProxy": "everything", "directMirrors": [], "authorities": "", "registries": {}}
+        route["proxy"] = dict.fromkeys(("url", "plainURL"), f"http://{DROPPED}.1:3128")
+        node.write("route", json.dumps(route)).rename(data_directory(node) / "machine-route.json")
+        node.configure(f'[go]\nupstreams = "{upstream.url}"\n')
+        node.start()
+        start = time.monotonic()
+        self.expect(node.ask("GET", f"/{MODULES[0]}/@v/v1.0.0.zip"), 200)
+        self.assertGreater(time.monotonic() - start, 1, "the node has not tried the proxy")
 
 
 class SlowUpstream(Firewalled):
