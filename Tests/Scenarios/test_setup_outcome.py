@@ -139,7 +139,7 @@ class Bypasses(OneMachine):
         pc.run("systemctl restart edgenode")
         pc.run(f"docker pull {OTHER}/library/b:1 && docker pull {OTHER}/library/c:1")
         self.assertIn(f"pulls of {OTHER} go past the node", wait_until(lambda: self.problems().get(BYPASS), "the tunnel's fallback is noticed"))
-        self.assertIn("cannot be reached", pc.run("edgenode doctor --offline || echo", check=False))
+        self.assertIn("go past the node", pc.run("edgenode doctor --offline", check=False))
         self.firewall("delete")
         wait_until(lambda: not self.problems(), "the problem ends")
 
@@ -189,6 +189,8 @@ class Daemons(OneMachine):
         pc = self.pc
         for name in "ab":
             self.internet.add_image(f"{name}:1", layer_count=1)
+        # A stand-in for buildkitd, which has no reload.
+        pc.run("cp /usr/bin/sleep /usr/local/bin/buildkitd && systemd-run --unit buildkit /usr/local/bin/buildkitd 600")
         # A service whose program has been replaced may be a release that the signal would end.
         pc.run("""
             mkdir old && cp /usr/bin/podman old/podman
@@ -208,8 +210,9 @@ class Daemons(OneMachine):
         self.assertNotRegex(output, "(?m)^checked: podman|done: reload")
         command = re.search(r"not checked: podman's API service, because .*; run: sudo (systemctl restart old-api.service)", output)
         assert command, output
+        self.assertRegex(output, "not checked: buildkitd, because .*; run: sudo systemctl restart buildkit.service")
         wait_until(lambda: "local_daemon_outdated" in self.problems(), "the node has the problem")
-        pc.run(command[1])
+        pc.run(f"{command[1]} buildkit")
         wait_until(lambda: not self.problems(), "the problem ends")
         self.assertIn("checked: podman pulls", self.configure())
 
