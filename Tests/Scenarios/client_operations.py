@@ -21,6 +21,8 @@ RELEASED = f"{COMPANY}/retail/pos:1"
 PRIVATE_PREFIXES = f"{COMPANY}/it", "ghcr.io/vendor"
 # This registry's token service is on another host.
 GITLAB = "registry.gitlab.com"
+LOGIN_ENVIRONMENT = "touch /etc/environment; set -a; . /etc/environment; set +a"
+REFUSED, NO_RESULT = "refused", "no result"
 
 
 def prepare(machine, world):
@@ -58,12 +60,19 @@ class Client:
         return self.operations[operation]()
 
     def succeeds(self, script):
-        output = self.machine.run("timeout 100 bash -e && echo succeeded", f"{{ {script}\n}} </dev/null", check=False)
+        """Runs commands with the environment of a login."""
+        output = self.machine.run(f"{LOGIN_ENVIRONMENT}; timeout 100 bash -e && echo succeeded || echo status $?", f"{{ {script}\n}} </dev/null")
         self.transcript.append(f"$ {script}\n{output}")
         return output.endswith("succeeded\n")
 
     def is_refused(self, script, *reasons):
         return not self.succeeds(script) and any(reason in self.transcript[-1].lower() for reason in reasons)
+
+    def identify(self, script, builds):
+        """Runs commands that print a digest of what they have fetched. Returns the label that `builds` has for it, or why there is none."""
+        if not self.succeeds(script):
+            return NO_RESULT if self.transcript[-1].endswith("status 124\n") else REFUSED
+        return next((label for digest, label in builds.items() if digest in self.transcript[-1]), "unknown content")
 
 
 class ImageClient(Client):
@@ -71,6 +80,11 @@ class ImageClient(Client):
 
     def fetches(self, name, has_login=False):
         return self.succeeds(self.pull_command.format(name=name, login=self.with_login if has_login else ""))
+
+    def content_of(self, name, builds, has_login=False):
+        """Pulls an image, and keeps it."""
+        commands = self.pull_command, self.digest_command
+        return self.identify("; ".join(command.format(name=name, login=self.with_login if has_login else "") for command in commands), builds)
 
     def pull(self):
         names = [self.world.new_image(prefix) for prefix in ("docker.io/library", "quay.io/team")]
@@ -100,6 +114,7 @@ class Engine(ImageClient):
     def __init__(self, machine, world):
         super().__init__(machine, world)
         self.pull_command = f"{{login}} {self.program} pull -q {{name}}"
+        self.digest_command = f"{self.program} image inspect {{name}} | grep -A1 Layers"
         self.remove_command = f"{self.program} rmi {{name}}"
         self.push_command = f"{self.program} load -i {{archive}}; {{login}} {self.program} push {{name}}"
 
@@ -131,9 +146,21 @@ class Podman(Engine):
         return [self.succeeds(f"podman pull -q {signed}; podman rmi {signed}"), self.is_refused(f"podman pull -q {unsigned}", "no signature exists")]
 
 
+class PodmanService(Engine):
+    program = "podman --remote"
+
+
+class Builder(Client):
+    def content_of(self, name, builds):
+        """Builds from an image with dockerd's BuildKit."""
+        build = f"cd $(mktemp -d); printf 'FROM {name}\\nCOPY Dockerfile /\\n' >Dockerfile; DOCKER_BUILDKIT=1 docker build -q --pull -t built ."
+        return self.identify(f"{build}; docker image inspect built | grep -A1 Layers", builds)
+
+
 class Containerd(ImageClient):
     with_login = f"--user {USER}:{PASSWORD}"
     pull_command = "ctr image pull --snapshotter native --hosts-dir /etc/containerd/certs.d {login} {name} >/dev/null"
+    digest_command = "ctr image ls name=={name}"
     remove_command = "ctr image rm --sync {name}"
     push_command = "ctr image import --snapshotter native {archive}; ctr image push --hosts-dir /etc/containerd/certs.d {login} {name} >/dev/null"
 
@@ -143,6 +170,9 @@ class Go(Client):
         module = self.world.modules.pop()
         self.public_names.append(f"{module}/")
         return module
+
+    def content_of(self, name, builds):
+        return self.identify(f"go mod download -json {name}", builds)
 
     def pull(self):
         return [self.succeeds(f"GOSUMDB=off go mod download {self.new_module()}@v1.0.0")]

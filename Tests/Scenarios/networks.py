@@ -53,6 +53,11 @@ class Network(Namespace):
         self.run(f"ip link add port{number} type veth peer eth0 netns {host.pid} && ip link set port{number} master lan up")
         host.run(f"ip address add {host.address}/24 dev eth0 && ip link set eth0 up && ip route add default via {self.prefix}.254")
 
+    def renumber(self, host):
+        """Gives a connected machine the next address instead of its own."""
+        host.address = f"{self.prefix}.{next(self.numbers)}"
+        host.run(f"ip address flush dev eth0 && ip address add {host.address}/24 dev eth0 && ip route add default via {self.prefix}.254")
+
 
 class ShopNetwork(Network):
     """A network behind NAT. All shops use the same addresses, and the WAN has no route to them."""

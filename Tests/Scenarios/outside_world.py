@@ -2,6 +2,7 @@
 
 import gzip
 import io
+import itertools
 import json
 import ssl
 import uuid
@@ -11,7 +12,7 @@ from http.client import HTTPSConnection
 
 from attested_images import ARCHITECTURE, AttestedImage
 from checksum_database import ChecksumDatabase
-from harness import Reply, basic
+from harness import Reply, basic, wait_until
 from kubernetes_images import RunnableImage, layer_of
 from registry_machine import PASSWORD, start_registry
 from token_registry import TOKEN_HOST, Certificate, TokenRegistry
@@ -38,10 +39,10 @@ def new_content():
     return RunnableImage({"architecture": ARCHITECTURE, "os": "linux", "config": {}, "rootfs": rootfs, "history": history}, [layer])
 
 
-def package_zip(module):
+def package_zip(module, source="package lib\n"):
     output = io.BytesIO()
     with zipfile.ZipFile(output, "w") as archive:
-        for name, text in ("go.mod", f"module {module}\n"), ("lib.go", "package lib\n"):
+        for name, text in ("go.mod", f"module {module}\n"), ("lib.go", source):
             archive.writestr(zipfile.ZipInfo(f"{module}@v1.0.0/{name}"), text)
     return output.getvalue()
 
@@ -88,10 +89,10 @@ class Web(TokenRegistry):
         return 200, {"Content-Type": "text/html"}, f'<meta name="go-import" content="{host}{path} mod https://{host}/proxy">'.encode()
 
     @staticmethod
-    def module_file(path, prefix):
+    def module_file(path, prefix, build=package_zip):
         module, _, file = path.partition("/@")
         info = b'{"Version":"v1.0.0","Time":"2020-01-01T00:00:00Z"}'
-        files = {"latest": info, "v/list": b"v1.0.0\n", "v/v1.0.0.info": info, "v/v1.0.0.mod": f"module {module}\n".encode(), "v/v1.0.0.zip": package_zip(module)}
+        files = {"latest": info, "v/list": b"v1.0.0\n", "v/v1.0.0.info": info, "v/v1.0.0.mod": f"module {module}\n".encode(), "v/v1.0.0.zip": build(module)}
         if not module.startswith(prefix) or file not in files:
             return 404, {"Content-Type": "text/plain"}, b"not found"
         return 200, {}, files[file]
@@ -101,12 +102,12 @@ class OutsideWorld:
     """Runs on `machine`, which must be the head office. Stopping edgenode there does not affect it."""
 
     def __init__(self, case, machine, wan):
-        self.machine = machine
+        self.machine, self.prefix, self.host_numbers = machine, wan.prefix, itertools.count(102)
         self.company_address, web_address = f"{wan.prefix}.100", f"{wan.prefix}.101"
-        records = {"hq.corp.example": machine.address, COMPANY: self.company_address, **dict.fromkeys(WEB_NAMES, web_address)}
+        self.records = {COMPANY: self.company_address, **dict.fromkeys(WEB_NAMES, web_address)}
         machine.run(f"""
             ip address add {self.company_address}/24 dev eth0 && ip address add {web_address}/24 dev eth0
-            systemd-run dnsmasq -k --no-resolv --no-hosts --local=/#/ {" ".join(f"--host-record={name},{address}" for name, address in records.items())}
+            touch /run/names && systemd-run --unit dns -p Type=forking dnsmasq --no-resolv --no-hosts --local=/#/ --addn-hosts=/run/names
             gpg -q --batch --passphrase '' --quick-gen-key release@vendor.example ed25519 sign never && gpg --export >release.gpg""")
         start_registry(machine, self.company_address, [COMPANY], [], has_login=True)
         certificate = Certificate(*WEB_NAMES)
@@ -119,6 +120,18 @@ class OutsideWorld:
             case.addCleanup(server.close)
         self.signed = self.sign(f"{SIGNING_REGISTRY}/ubi/signed:1")
         self.connect(machine)
+        self.set_record("hq.corp.example", machine.address)
+
+    def set_record(self, name, address):
+        """The DNS server's records have no lifetime, so a client may not cache them."""
+        self.records[name] = address
+        self.machine.run("cat >/run/names && systemctl kill --signal HUP dns", "".join(f"{address} {name}\n" for name, address in self.records.items()))
+        wait_until(lambda: self.machine.run(f"getent -s dns hosts {name}", check=False).split()[:1] == [address], f"the DNS server has the address of {name}")
+
+    def new_address(self):
+        address = f"{self.prefix}.{next(self.host_numbers)}"
+        self.machine.run(f"ip address add {address}/24 dev eth0")
+        return address
 
     def connect(self, machine):
         """Makes a machine use the DNS server, with the resolver's default settings, and trust the servers."""
@@ -145,16 +158,19 @@ class OutsideWorld:
         self.publish(name)
         return name
 
-    def publish(self, name):
-        registry, _, repository = name.removesuffix(":1").partition("/")
+    def publish(self, name, server=None):
+        """Publishes a new image under a name with a tag. `server` takes the place of the public registries."""
+        registry, _, path = name.partition("/")
+        repository, _, tag = path.partition(":")
         content = new_content()
         image = AttestedImage(content.config, content.layers)
         if registry == COMPANY:
-            self.ask_company(lambda send: image.push(send, repository, "1"))
+            self.ask_company(lambda send: image.push(send, repository, tag))
         else:
+            server = server or self.web
             for part in image.parts:
-                self.web.add(repository, part.digest, part)
-            self.web.add(repository, "1", image)
+                server.add(repository, part.digest, part)
+            server.add(repository, tag, image)
         return image
 
     def has_image(self, name):

@@ -4,56 +4,34 @@ Each till performs every operation before its setup, and again in each state of 
 expression, which is searched in names such as "package, Debian 13, podman, signed pull, head office down".
 """
 
-import json
-import os
 import re
-import subprocess
 import time
-import unittest
 from collections import namedtuple
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from pathlib import Path
 
-from client_operations import (
-    BUILD,
-    LOG_IN,
-    OWN_LOGIN,
-    PULL,
-    PUSH,
-    RELEASED,
-    SIGNED,
-    Containerd,
-    Docker,
-    Go,
-    Podman,
-    prepare,
+from client_operations import BUILD, LOG_IN, OWN_LOGIN, PULL, PUSH, SIGNED
+from comparisons import (
+    DEBIAN_12,
+    NEWEST,
+    PACKAGE,
+    SCRIPT,
+    TOLERANCE,
+    Comparison,
+    System,
+    clients_of,
+    is_selected,
+    rows_in_manual,
 )
-from harness import PROGRAM, ROOT, wait_until
-from machines import Machine, build_package, recipe
-from networks import Network, ShopNetwork
-from outside_world import OutsideWorld
-from registry_machine import PASSWORD
-from requirements import needs_root, needs_tools
-from test_client_table import (
-    CLASSIC,
-    CONTAINERD_STORE,
-    GO,
-    NEW_DOCKER,
-    NEW_DOCKER_SETTINGS,
-    client_command,
-)
+from harness import wait_until
+from machines import build_package
+from requirements import needs_tools
+from test_client_table import CLASSIC, CONTAINERD_STORE
 
-PACKAGE, SCRIPT = SETUPS = "package", "script"
+SETUPS = PACKAGE, SCRIPT
 ALL_UP, OFFICE_DOWN, NODES_DOWN, SERVICE_STOPPED, REMOVED = STATES = "all up", "head office down", "site's nodes down", "local service stopped", "site removed"
-CLIENTS = {CLASSIC: Docker, CONTAINERD_STORE: Docker, "podman": Podman, "containerd": Containerd, "go": Go}
 LOCAL_SERVICES = {PACKAGE: ["edgenode.service"], SCRIPT: ["edgenode-refresh.timer", "edgenode-refresh.path", "edgenode-relay.socket", "edgenode-relay-proxy.socket"]}
-NEWEST = "newest docker"
-# An operation differs if it takes this many seconds longer than without edgenode.
-TOLERANCE = 20
 
-# The software of a till. Its first client is its docker.
-System = namedtuple("System", "name image clients has_newest_docker", defaults=[False])
 Result = namedtuple("Result", "outcomes seconds transcript")
 
 
@@ -64,8 +42,7 @@ class Cell(namedtuple("Cell", "setup system client operation state")):
 
 def differences_in_manual():
     """Returns a function that says whether the manual lists a cell."""
-    section = (ROOT / "docs/reference/tested-software.md").read_text().split("## Differences from a machine without edgenode\n")[1].split("\n## ")[0]
-    rows = [[cell.strip() for cell in line.split("|")[1:5]] for line in section.splitlines() if line.startswith("|")][2:]
+    rows = rows_in_manual("Differences from a machine without edgenode")
 
     def is_listed(cell):
         has_proxy = cell.client == CLASSIC or (cell.client == CONTAINERD_STORE and cell.system != NEWEST)
@@ -78,7 +55,7 @@ def differences_in_manual():
 class Till:
     def __init__(self, machine, setup, system, world):
         self.machine, self.setup, self.system = machine, setup, system
-        self.clients = {name: CLIENTS[name](machine, world) for name in system.clients}
+        self.clients = clients_of(machine, system, world)
         self.cells = [Cell(setup, system.name, name, operation, state) for name, client in self.clients.items() for operation in client.operations for state in STATES]
 
     def perform(self, cell):
@@ -87,74 +64,23 @@ class Till:
         return Result(outcomes, time.monotonic() - start, "".join(client.transcript))
 
 
-@needs_root
-@needs_tools("systemd-root/.stamp", "go/1.27.3", "clients/usr/bin/docker-registry")
-class Comparison(unittest.TestCase):
-    maxDiff = None
-    # Whether the site's node drops packets instead of refusing connections, and the times are compared.
-    is_thorough = True
+class States(Comparison):
+    """In a thorough run, the site's node drops packets instead of refusing connections."""
 
     def includes(self, cell):
         return True
 
-    def boot(self, name, network, image="systemd-root"):
-        shared = [GO, Path(PROGRAM).resolve().parent, *([NEW_DOCKER] if NEW_DOCKER.exists() else [])]
-        machine = Machine(self, name, shared=shared, image=image)
-        network.attach(machine)
-        return machine
-
-    def open_site(self):
-        """Follows the README: a head office with a login for the company's registry, a shop, and a rollout."""
-        wan = Network(self, "198.51.100")
-        self.office = self.boot("hq", wan)
-        self.world = OutsideWorld(self, self.office, wan)
-        self.office.install_program()
-        self.office.run("cat >/etc/edgenode/conf.d/sumdb.toml", self.world.checksums.table)
-        self.office.run("edgenode setup --name hq.corp.example --site-scope rollouts")
-        self.office.run(recipe("docs/sites.md", "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
-        self.shop = ShopNetwork(self, wan)
-        self.node = self.boot("node", self.shop)
-        self.world.connect(self.node)
-        self.node.install_program()
-        self.add_checksum_database(self.node)
-        self.script_command = client_command(self.node.run(re.search(r"echo \S+ \| sudo edgenode join -", self.office.run("edgenode site add shop"))[0]))
-        self.world.publish(RELEASED)
-        self.office.run(f"edgenode rollout create pos --from {RELEASED} --to shop && edgenode rollout wait pos --timeout 2m")
-
-    def add_checksum_database(self, machine):
-        """The stand-in for sum.golang.org has a key of its own."""
-        machine.run("cat >/etc/edgenode/conf.d/sumdb.toml", self.world.checksums.table.partition("url =")[0])
-
     def new_till(self, number, setup, system):
-        machine = self.boot(f"till-{number}", self.shop, system.image)
-        self.world.connect(machine)
-        prepare(machine, self.world)
-        if system.has_newest_docker:
-            machine.run(f"mount --bind {NEW_DOCKER}/usr/sbin/dockerd /usr/sbin/dockerd && mount --bind {NEW_DOCKER}/usr/bin/docker /usr/bin/docker")
-        if system.image != DEBIAN_12.image:
-            # docker 26 insists on this setting, which is read-only inside the machine.
-            subprocess.run(["nsenter", "-t", machine.pid, "-n", "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward"], check=True)
-            classic = {"features": {"containerd-snapshotter": False}, "storage-driver": "vfs"} if system.clients[0] == CLASSIC else {}
-            machine.run("cat >/etc/docker/daemon.json", json.dumps(NEW_DOCKER_SETTINGS | classic))
-        machine.run(f"ln -s {GO}/bin/go /usr/bin/go && systemctl start docker")
-        self.assertEqual("io.containerd.snapshotter" in machine.run("docker info"), system.clients[0] == CONTAINERD_STORE)
+        machine = self.new_machine(f"till-{number}", system)
+        self.start_docker(machine, system)
         till = Till(machine, setup, system, self.world)
-        till.cells = [cell for cell in till.cells if self.includes(cell) and re.search(os.environ.get("TEST_CELLS", ""), str(cell))]
+        till.cells = [cell for cell in till.cells if self.includes(cell) and is_selected(cell)]
         return till
 
-    def set_up(self, till):
-        if till.setup == SCRIPT:
-            output = till.machine.run(self.script_command)
-        else:
-            self.install(till.machine)
-            self.add_checksum_database(till.machine)
-            token = re.search(r"edgenode-client-\S+", self.office.run("edgenode site token shop --client"))[0]
-            output = till.machine.run("edgenode join -", token)
-        print(f"{till.setup}, {till.system.name}:\n{output}", flush=True)
-
-    def install(self, machine):
-        machine.put("edgenode.deb", self.package.read_bytes())
-        machine.run("apt install -y ./edgenode.deb")
+    def set_up_till(self, till):
+        setup = self.set_up(till.machine, till.setup)
+        print(f"{till.setup}, {till.system.name}:\n{setup.output}", flush=True)
+        self.assertTrue(setup.has_succeeded)
 
     @contextmanager
     def state(self, state, tills):
@@ -213,13 +139,14 @@ class Comparison(unittest.TestCase):
             self.assertTrue(addresses and self.shop.address not in addresses, f"{cell}: {name} was fetched by {addresses}, not by the head office")
 
     def compare(self, *systems):
+        self.open_world()
         self.open_site()
         tills = [self.new_till(number, *pair) for number, pair in enumerate((setup, system) for setup in SETUPS for system in systems)]
         tills = [till for till in tills if till.cells]
         differing = {}
         with ThreadPoolExecutor(2) as pool:
             before = dict(zip(tills, pool.map(self.perform_before_setup, tills), strict=True))
-            list(pool.map(self.set_up, tills))
+            list(pool.map(self.set_up_till, tills))
             for state in STATES:
                 with self.state(state, tills):
                     for part in pool.map(lambda till, state=state: self.perform_and_compare(till, state, before[till]), tills):
@@ -232,10 +159,7 @@ class Comparison(unittest.TestCase):
         self.assertEqual([cell for cell in listed if cell.setup == PACKAGE and cell.state in (SERVICE_STOPPED, REMOVED)], [])
 
 
-DEBIAN_12 = System("Debian 12", "systemd-root", [CLASSIC, "podman", "containerd", "go"])
-
-
-class Sample(Comparison):
+class Sample(States):
     """Every client, operation and state occurs for both setups, but not in every combination."""
 
     is_thorough = False
@@ -255,15 +179,12 @@ class Sample(Comparison):
     def includes(self, cell):
         return any(cell.state == state and client in (None, cell.client) and cell.operation in operations for state, client, operations in self.CELLS)
 
-    def install(self, machine):
-        machine.install_program()
-
     def test_debian_12(self):
         self.compare(DEBIAN_12)
 
 
 @needs_tools("systemd-root-trixie/.stamp", "builders/sid/.stamp")
-class Whole(Comparison):
+class Whole(States):
     def setUp(self):
         self.package = build_package(self)
 
