@@ -4,11 +4,13 @@ Every address belongs to the test's network namespace, whose firewall drops the 
 time limits only tell one wait of 4 s from several.
 """
 
+import http.client
 import json
 import re
 import subprocess
 import tempfile
 import time
+from contextlib import closing
 from pathlib import Path
 
 from checksum_database import NAME, ChecksumDatabase
@@ -60,14 +62,21 @@ class Firewalled(Scenario):
     def cut(self, *servers):
         firewall(f"add rule inet wall in tcp dport {{ {', '.join(str(server.listener.server_port) for server in servers)} }} drop")
 
-    def go_get(self, proxies, modules=MODULES):
-        """Returns the result and the seconds of a run with an empty module cache."""
+    def project(self, *modules):
+        """Returns a directory with a go.mod and an empty module cache."""
         folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
-        (folder / "go.mod").write_text("module m.test\ngo 1.21\n")
+        (folder / "go.mod").write_text("module m.test\ngo 1.21\n" + "".join(f"require {module} v1.0.0\n" for module in modules))
+        return folder
+
+    def run_go(self, folder, proxies, *words):
         variables = {"GOPROXY": proxies, "GOSUMDB": re.search(r'key = "(.*)"', self.database.table)[1], "GOENV": "off"}
         variables |= {"GOPATH": f"{folder}/path", "GOCACHE": f"{folder}/cache", "GOFLAGS": "-modcacherw", "GOTOOLCHAIN": "local"}
+        return subprocess.run([self.go / "bin/go", *words], cwd=folder, env=variables, capture_output=True, text=True, timeout=120, check=False)
+
+    def go_get(self, proxies, modules=MODULES):
+        """Returns the result and the seconds of a run with an empty module cache."""
         start = time.monotonic()
-        result = subprocess.run([self.go / "bin/go", "get", *modules], cwd=folder, env=variables, capture_output=True, text=True, timeout=120, check=False)
+        result = self.run_go(self.project(), proxies, "get", *modules)
         return result, time.monotonic() - start
 
     def expect_build(self, proxies, modules=MODULES):
@@ -100,9 +109,11 @@ class OneNode(Firewalled):
         node.write("cluster.toml", f"[registry]\npublic = false\n{public}{unreachable}{rule}")
         node.start()
         self.expect_one_wait(node)
-        self.expect(node.ask("GET", f"/{MODULES[0]}/@v/list", headers=GO_COMMAND), 404)
-        self.expect(node.ask("GET", f"/{MODULES[0]}/@v/list", headers=GO_COMMAND | {"Edgenode-Relay": "1"}), 503)
-        self.expect_build(f"{node.url},{self.next.url}")
+        for file, status in {"@v/v1.0.0.info": 404, "@v/v1.0.0.mod": 404, "@v/list": 503, "@latest": 503, "@v/main.info": 503}.items():
+            self.expect(node.ask("GET", f"/{MODULES[0]}/{file}", headers=GO_COMMAND), status)
+        self.expect(node.ask("GET", f"/{MODULES[0]}/@v/v1.0.0.mod", headers=GO_COMMAND | {"Edgenode-Relay": "1"}), 503)
+        result = self.run_go(self.project(*MODULES), f"{node.url},{self.next.url}", "mod", "download")
+        self.assertEqual(result.returncode, 0, result.stderr)
         self.assertIn("503", self.go_get(f"{node.url},{self.next.url}", ["corp.example/secret@v1.0.0"])[0].stderr)
         self.assertEqual([path for _, path, _ in self.next.requests if "corp.example" in path], [])
 
@@ -128,6 +139,41 @@ class Outage(Firewalled):
 
         firewall("flush chain inet wall in")
         wait_until(lambda: node.ask("GET", f"/{MODULES[2]}/@v/v1.0.0.zip").status == 200, "the node uses its upstream again")
+
+    def test_a_used_store_lets_downloads_pass_a_comma_and_fails_a_search_for_updates(self):
+        upstream = self.serve(Proxy(self.database))
+        node = self.node(f'[go]\nupstreams = "{upstream.url}|https://proxy.golang.org"\n{self.database.table}')
+        self.expect_build(node.url, MODULES[:1])
+        self.cut(upstream)
+        project = self.project(MODULES[1])
+        result = self.run_go(project, f"{node.url},{self.next.url}", "mod", "download", "all")
+        self.assertEqual(result.returncode, 0, result.stderr)
+        self.assertIn(f"/{MODULES[1]}/@v/v1.0.0.zip", [path for _, path, _ in self.next.requests])
+        result = self.run_go(project, node.url, "list", "-m", "-u", "all")
+        self.assertEqual(result.returncode, 1, result.stdout)
+        self.assertIn("503", result.stderr)
+        self.expect_build(f"{node.url}|{self.next.url}", [f"{MODULES[2]}@v1.0.0"])
+
+    def test_a_miss_affects_only_its_own_run(self):
+        upstream = self.serve(Proxy(self.database))
+        node = self.node(f'[go]\nupstreams = "{upstream.url}"\n{self.database.table}')
+        self.expect_build(node.url, MODULES[:1])
+        self.cut(upstream, self.database)
+
+        def statuses(fields):
+            """Returns those of a miss and of two requests for `supported` on one connection."""
+            found = []
+            with closing(http.client.HTTPConnection("127.0.0.1", node.port)) as connection:
+                for path in [f"/{MODULES[1]}/@v/v1.0.0.mod"] + 2 * [f"/sumdb/{NAME}/supported"]:
+                    connection.request("GET", path, headers=GO_COMMAND | fields)
+                    with connection.getresponse() as response:
+                        response.read()
+                        found.append(response.status)
+            return found
+
+        self.assertEqual(statuses({}), [503, 503, 200])
+        for fields in {"X-Forwarded-For": "198.51.100.7"}, {"Forwarded": "for=198.51.100.7"}:
+            self.assertEqual(statuses(fields), [503, 200, 200])
 
     def test_go_verifies_elsewhere_if_only_the_database_is_unreachable(self):
         # It has another User-Agent than its successor.

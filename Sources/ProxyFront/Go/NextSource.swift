@@ -28,14 +28,15 @@ final class NextSource: Sendable {
     func adapted(_ response: Response, to request: Request, for resource: GoResource) async -> Response {
         guard request.isFromGoCommand else { return response }
         let isOutage = GoResponses.isOutage(response)
-        if isOutage || response.servedFrom == .upstream, let connection = request.remoteAddress,
+        if isOutage || response.servedFrom == .upstream, let connection = request.ownConnection,
             let module = resource.identity, sources.check.hasDatabase(module.path)
         {
             downloads.withLock { $0.set(module, for: connection, until: .now + Self.downloadLifetime) }
         }
-        guard isOutage, isForPublicProxy(resource.module), await !mayBeParentPath(resource) else {
-            return response
-        }
+        // go takes "not found" from its last source for "no newer version", so only the files of a version get it.
+        guard isOutage, resource.isImmutable, isForPublicProxy(resource.module),
+            await !mayBeParentPath(resource)
+        else { return response }
         return Self.notFound(response)
     }
 
@@ -46,9 +47,7 @@ final class NextSource: Sendable {
         guard request.isFromGoCommand else { return answer }
         switch (asked, answer) {
         case (.supported, .now(let supported)):
-            let module = request.remoteAddress.flatMap { connection in
-                downloads.withLock { $0.value(for: connection, now: .now) }
-            }
+            let module = request.ownConnection.flatMap(takeDownload)
             return .later {
                 guard let outage = await databases.outage(of: name, forLookupOf: module) else {
                     return supported
@@ -65,6 +64,14 @@ final class NextSource: Sendable {
                 return Response(status: Status(302), headers: headers, body: .array([]))
             }
         default: return answer
+        }
+    }
+
+    /// A run asks once, so a later request on the connection belongs to another run.
+    private func takeDownload(on connection: SocketAddress) -> ModuleIdentity? {
+        downloads.withLock { downloads in
+            defer { downloads.remove(connection) }
+            return downloads.value(for: connection, now: .now)
         }
     }
 
@@ -95,6 +102,12 @@ final class NextSource: Sendable {
 }
 
 extension Request {
+    /// The client's end of the connection. Nil behind a reverse proxy, whose connections carry the requests of many runs.
+    fileprivate var ownConnection: SocketAddress? {
+        let proxyFields = ["Forwarded", "X-Forwarded-For", "X-Forwarded-Proto", "X-Real-IP", "Via"]
+        return proxyFields.contains { headers.contains($0) } ? nil : remoteAddress
+    }
+
     /// Whether the client seems to be go itself, rather than a node, another tool or the local proxy's relay.
     fileprivate var isFromGoCommand: Bool {
         // Before Go 1.27, go has the default name of Go's HTTP client.
