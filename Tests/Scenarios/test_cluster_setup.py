@@ -40,7 +40,7 @@ class Machines(Scenario):
 
     def machine(self, name, configuration=""):
         node, host = self.node(), self.host()
-        node.address = host.address
+        node.host, node.address = host, host.address
         node.program = node.write("edgenode", f'#!/bin/sh\nexec nsenter -t {host.pid} -n {PROGRAM} "$@"\n')
         node.program.chmod(0o700)
         del node.environment["EDGENODE_NODE_LISTEN"]
@@ -84,6 +84,22 @@ class Machines(Scenario):
         refused = late.command("join", shared["token"], "--start", check=False)
         self.assertEqual(refused.returncode, 77, refused)
         self.assertIn("revoked", refused.stderr)
+
+    def test_the_lan_is_the_last_of_many_networks(self):
+        first, second, third = nodes = [self.machine(f"edge{number}") for number in (1, 2, 3)]
+        for number, node in enumerate(nodes, 1):
+            addresses = [f"10.{20 + number}.{network}.1" for network in range(5)] + [node.address]
+            node.host.run("ip address flush dev eth0" + "".join(f"; ip address add {address}/24 dev eth0" for address in addresses))
+        first.start()
+        second.start()
+        token = json.loads(first.command("cluster", "init", "--start", "--json").stdout)["token"]
+        # A node that is not running lists the token's addresses.
+        self.assertIn(f"url=http://{first.address}:", json.loads(third.command("join", token, "--start", "--json").stdout)["client_command"])
+
+        def commands_use_the_lan():
+            return f"'http://{second.address}:" in json.loads(second.command("join", token, "--start", "--json").stdout)["client_command"]
+
+        wait_until(commands_use_the_lan, "the command for clients has the address on the LAN", 60)
 
     def test_the_example_file_on_all_machines(self):
         example = "".join(re.findall(r"(?m)^#   (.*\n)", (ROOT / "cluster.example.toml").read_text().partition("\n\n")[0]))

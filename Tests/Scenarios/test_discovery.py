@@ -146,6 +146,24 @@ class PowerCut(Switch):
             self.assertEqual((body[:8].hex(), int.from_bytes(body[16:], "little")), (fixture["tag"], PORT))
 
 
+class SeveralInterfaces(Switch):
+    def test_a_node_moves_from_a_routed_network_to_the_lan_when_a_member_appears_there(self):
+        node, neighbor, remote = (self.machine(f"n{number}", f"10.9.0.{number}") for number in (1, 2, 3))
+        self.move(remote, "10.7.0.3")
+        node.host.run("ip address add 10.8.0.1/32 dev eth0; ip route add 10.7.0.0/24 dev eth0 src 10.8.0.1")
+        remote.host.run("ip route add 10.8.0.0/24 dev eth0")
+        self.join(remote, [node])
+        self.start([node, remote])
+        self.meet([node, remote])
+        wait_until(lambda: peers(remote)["n1"]["address"] == f"10.8.0.1:{PORT}", "the node advertises the routed address", 40)
+
+        remote.host.run("ip route add 10.9.0.0/24 dev eth0")
+        neighbor.host.run("ip route add default dev eth0")
+        neighbor.command("join", "-", stdin=remote.command("cluster", "invite").stdout)
+        neighbor.start()
+        wait_until(lambda: peers(remote)["n1"]["address"] == f"10.9.0.1:{PORT}", "the node advertises its address on the LAN", 60)
+
+
 class OtherNetworks(Switch):
     def test_ipv6_only_with_one_listen_address_each(self):
         nodes = [self.machine(f"n{number}", f"fd00::{number}") for number in (1, 2)]

@@ -43,7 +43,7 @@ struct ClusterInitCommand: AsyncParsableCommand {
     }
 
     /// Each seed makes the token about 60 characters longer.
-    private static let seedLimit = 4
+    private static let neighborLimit = 3
 
     @Option(name: .long, help: "The zone of this node.") var zone = SetupOptions.Name(
         default: Zone.standard.text)
@@ -207,7 +207,8 @@ struct ClusterInitCommand: AsyncParsableCommand {
         let others = (report?.neighbors ?? []).filter { $0.state == "alive" }.compactMap { peer in
             (try? NodeID(parsing: peer.node)).map { ClusterSeed(address: peer.address, node: $0) }
         }
-        return Array((own + others).prefix(Self.seedLimit))
+        // A token drops its last seeds, so a node's further interfaces must not displace the neighbors.
+        return Array(own.prefix(1)) + others.prefix(Self.neighborLimit) + own.dropFirst()
     }
 
     /// The file belongs to the node's user, although only root may be able to write to its directory.

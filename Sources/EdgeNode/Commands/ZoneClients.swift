@@ -26,7 +26,7 @@ struct ZoneClients {
         }
         let listen = Self.listenAddress(configuration)
         let port = listen.port == 0 ? Self.boundPort(configuration) ?? 0 : listen.port
-        let own = Self.ownHost(configuration) ?? "127.0.0.1"
+        let own = Self.ownHost(configuration, outcome.report) ?? "127.0.0.1"
         func url(_ host: String) -> String { "http://\(ListenAddress(trusted: host, port: port))" }
         let query = Self.hosts(own: own, outcome.report, seeds: seeds).map { "url=\(url($0))" }.joined(
             separator: "&")
@@ -58,11 +58,13 @@ struct ZoneClients {
     }
 
     /// The host at which other machines reach this node's HTTP server. Nil if the machine has no address.
-    static func ownHost(_ configuration: NodeConfiguration) -> String? {
+    /// - Parameter report: that of the running node, which shows the interface that its cluster uses.
+    static func ownHost(_ configuration: NodeConfiguration, _ report: ClusterSummary? = nil) -> String? {
         let host = listenAddress(configuration).host
         guard ["0.0.0.0", "::"].contains(host) else { return host }
-        let advertised = ClusterAddresses(configuration.cluster).own().compactMap {
-            try? ListenAddress(parsing: "\($0)").host
+        let addresses = ClusterAddresses(configuration.cluster)
+        let advertised = (addresses.forToken(report) + addresses.own().map(\.description)).compactMap {
+            try? ListenAddress(parsing: $0).host
         }
         return (advertised + NetworkInterfaces.outward(NetworkInterfaces.addresses)).first {
             host == "::" || !$0.contains(":")

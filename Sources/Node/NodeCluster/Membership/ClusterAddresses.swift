@@ -16,6 +16,13 @@ package struct ClusterAddresses: Sendable {
         let isOfZone: Bool
     }
 
+    /// The addresses of this machine that the cluster uses.
+    private struct Usage {
+        var addresses: [[UInt8]] = []
+        /// False while a member on a LAN may still show a better address.
+        var isFinal = false
+    }
+
     /// The number of routes that one check looks up.
     private static let routeLimit = 16
     /// The interval between checks.
@@ -50,7 +57,7 @@ package struct ClusterAddresses: Sendable {
     package func own(told: [Endpoint] = [], among interfaces: [String] = NetworkInterfaces.addresses)
         -> [Endpoint]
     {
-        own(told: told, among: interfaces, inUse: inUse(among: interfaces, by: []))
+        own(told: told, among: interfaces, inUse: inUse(among: interfaces, by: []).addresses)
     }
 
     /// Returns the addresses that a token lists for this node. While neither a seed nor a member shows which of
@@ -61,7 +68,7 @@ package struct ClusterAddresses: Sendable {
         let met = (report?.peers ?? []).filter { $0.state == "alive" }.compactMap { peer in
             Endpoint(parsing: peer.address).map { Member(endpoint: $0, isOfZone: peer.zone == report?.zone) }
         }
-        let inUse = inUse(among: interfaces, by: met)
+        let inUse = inUse(among: interfaces, by: met).addresses
         let told = [report.flatMap { Endpoint(parsing: $0.address) }].compactMap(\.self)
         let own = own(told: told, among: interfaces, inUse: inUse)
         guard let first = own.first(where: { inUse.contains($0.address) }) ?? own.first else { return [] }
@@ -77,9 +84,9 @@ package struct ClusterAddresses: Sendable {
     }
 
     /// Returns this machine's addresses that the cluster uses: its own among the seeds, or else those that lead to the
-    /// members, or else those on the seeds' networks. A route to another zone does not count, because it may be a VPN
-    /// that the node's clients and neighbors do not use.
-    private func inUse(among interfaces: [String], by members: [Member]) -> [[UInt8]] {
+    /// members on a LAN, or else to other members, or else those on the seeds' networks. A route to another zone does not
+    /// count, because it may be a VPN that the node's clients and neighbors do not use.
+    private func inUse(among interfaces: [String], by members: [Member]) -> Usage {
         let own = choices(among: interfaces).map(\.address)
         func sources(toward endpoints: [Endpoint]) -> [[UInt8]] {
             // Machines behind a hypervisor's NAT all have the same address.
@@ -89,15 +96,29 @@ package struct ClusterAddresses: Sendable {
         let configured = settings.seeds.compactMap { Endpoint(parsing: "\($0)") }
         let listed = (configured + known.filter { $0.node == nil }.map(\.endpoint)).map(\.address)
             .filter(own.contains)
-        guard listed.isEmpty, !own.isEmpty else { return listed }
+        guard listed.isEmpty, !own.isEmpty else { return Usage(addresses: listed, isFinal: true) }
+        let zone = members.filter(\.isOfZone)
+        let attached = (zone.isEmpty ? members : zone).map(\.endpoint).prefix(Self.routeLimit)
+            .filter { NetworkInterfaces.isNeighbor($0.host) }
+        let tunnels = Self.tunnelAddresses
+        let onLAN = sources(toward: attached).filter { !tunnels.contains($0) }
+        guard onLAN.isEmpty else { return Usage(addresses: onLAN, isFinal: true) }
         let near =
-            members.filter(\.isOfZone)
+            zone
             + members.filter { !$0.isOfZone }.prefix(Self.routeLimit)
             .filter { NetworkInterfaces.isNeighbor($0.endpoint.host) }
         let routed = sources(toward: near.map(\.endpoint))
-        guard routed.isEmpty else { return routed }
+        guard routed.isEmpty else { return Usage(addresses: routed) }
         let seeds = (configured + known.map(\.endpoint)).prefix(Self.routeLimit)
-        return sources(toward: seeds.filter { NetworkInterfaces.isNeighbor($0.host) })
+        return Usage(addresses: sources(toward: seeds.filter { NetworkInterfaces.isNeighbor($0.host) }))
+    }
+
+    /// The addresses of point-to-point interfaces, such as those of WireGuard and OpenVPN.
+    private static var tunnelAddresses: [[UInt8]] {
+        let devices = (try? System.enumerateDevices()) ?? []
+        let names = Set(devices.filter { $0.pointToPointDestinationAddress != nil }.map(\.name))
+        return devices.filter { names.contains($0.name) }
+            .compactMap { $0.address?.ipAddress.flatMap { NetworkAddress($0) }?.bytes }
     }
 
     private func own(told: [Endpoint], among interfaces: [String], inUse: [[UInt8]]) -> [Endpoint] {
@@ -159,21 +180,25 @@ package struct ClusterAddresses: Sendable {
                 own: gossip.certifiedRecord.record.endpoints,
                 seeds: seeds.value.elementsEqual(initial, by: ==) ? known : []
             ))
-        // The addresses that the members have confirmed. They stay, so that nodes with two common networks do not
-        // follow each other from one to the other.
-        let confirmed = Watched<[[UInt8]]>([])
+        // The addresses that the members have confirmed. They change at most once, to a LAN, so that nodes with two
+        // common networks do not follow each other from one to the other.
+        let confirmed = Watched(Usage())
         @Sendable func tell() {
             let interfaces = NetworkInterfaces.addresses
-            var inUse = confirmed.value.filter(choices(among: interfaces).map(\.address).contains)
+            var usage = confirmed.value
+            usage.addresses = usage.addresses.filter(choices(among: interfaces).map(\.address).contains)
             let met = gossip.members.filter { $0.state == .alive }.map {
                 Member(endpoint: $0.endpoint, isOfZone: $0.zone == gossip.credentials.zone)
             }
-            if inUse.isEmpty {
-                inUse = self.inUse(among: interfaces, by: met)
-                confirmed.update { $0 = met.isEmpty ? [] : inUse }
+            if usage.addresses.isEmpty || !usage.isFinal {
+                let current = inUse(among: interfaces, by: met)
+                if usage.addresses.isEmpty || current.isFinal {
+                    usage = current
+                    confirmed.update { $0 = met.isEmpty ? Usage() : current }
+                }
             }
             told.update { told in
-                let own = own(told: told.own, among: interfaces, inUse: inUse)
+                let own = own(told: told.own, among: interfaces, inUse: usage.addresses)
                 let now = (own: own.isEmpty ? told.own : own, seeds: known)
                 guard now != told else { return }
                 if now.own != told.own {
