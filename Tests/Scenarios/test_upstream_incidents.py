@@ -118,6 +118,8 @@ class Refusals(IncidentScenario):
     def test_the_previous_build_is_served_if_the_tag_has_moved_without_its_layers(self):
         [node] = self.hub_nodes()
         self.assert_pulls(node, "a")
+        # A blob is stored after its response has ended, and only a stored image becomes the previous build.
+        wait_until(lambda: node.command("warm", "--check", f"{HOST}/a:1", check=False).returncode == 0, "the image is stored")
         self.registry.add("a", "1", IMAGES["next"])
         self.assertEqual(self.ask_tag(node, "a").body, IMAGES["next"].manifest)
         self.registry.incident = "registry", 401
