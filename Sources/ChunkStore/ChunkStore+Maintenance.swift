@@ -88,7 +88,11 @@ extension ChunkStore {
 
     /// The reason why new content is currently passed through without being stored, with advice for the
     /// operator. Nil if the store accepts writes.
-    public var refusal: String? { health.refusal?.reason.description }
+    public var refusal: String? {
+        guard let reason = health.refusal?.reason else { return nil }
+        guard reason == .noSpace, let note = configuration.reserveNote else { return reason.description }
+        return "\(reason) (\(note))"
+    }
 
     /// Disk space used by blobs, packs, ingests and the files of deltas, excluding the index.
     public var usedBytes: Int64 { space.used }

@@ -3,10 +3,12 @@
 import subprocess
 
 from full_stores import MIB, mount_disk
-from harness import wait_until
+from harness import Scenario, wait_until
+from hosted_images import hosted
 from requirements import needs_root
 from rollouts import site_of
 from sites import SiteScenario
+from upstreams import Image
 
 GIB = 1024 * MIB
 
@@ -46,3 +48,29 @@ class SharedDisk(SiteScenario):
         (disk / "store-shares-disk").unlink()
         restart(100)
         self.expect_limit(99)
+
+
+@needs_root
+class HostedContent(Scenario):
+    def machine(self, configuration):
+        node = self.node()
+        node.disk = mount_disk(self, node, 100 * GIB)
+        del node.environment["EDGENODE_STORE_RESERVED_FREE"]
+        node.configure(configuration)
+        return node
+
+    def test_doctor_names_the_reserve_which_hosting_and_restored_nodes_lack(self):
+        note = 'set store.reserved_free = "1 GiB" and restart the node'
+        cache, host, restored = self.machine(""), self.machine(hosted()), self.machine(hosted())
+        cache.start()
+        host.start()
+        self.assertIn(note, cache.command("doctor", check=False).stdout)
+        report = host.command("doctor", check=False).stdout
+        self.assertIn("of 100 GiB free", report)
+        self.assertNotIn(note, report)
+
+        self.expect(host.push("site/app", "1", Image("app")), 201)
+        host.command("backup", host.folder / "backup")
+        restored.command("restore", host.folder / "backup")
+        self.assertTrue((host.disk / "store-shares-disk").exists())
+        self.assertFalse((restored.disk / "store-shares-disk").exists())

@@ -60,6 +60,13 @@ public struct StoreConfiguration: Sendable {
         self.groupCommitDelay = groupCommitDelay
     }
 
+    /// Names `preferredFree` for the operator, or is nil if it has no effect.
+    package var reserveNote: String? {
+        guard preferredFree > reservedFree else { return nil }
+        return "by default, the store leaves up to a fifth of the disk free; to use that space, set "
+            + "store.reserved_free = \"1 GiB\" and restart the node"
+    }
+
     /// Copies the capacity and retention settings from `other`.
     mutating func applyLimits(of other: StoreConfiguration) {
         (capacity, reservedFree) = (other.capacity, other.reservedFree)

@@ -122,7 +122,9 @@ struct RestoreCommand: AsyncParsableCommand {
         {
             identity = try await repository.files(of: snapshot)
         }
-        let summary = try await StoreAccess.withBackupNode(configuration, restoring: identity) { node in
+        let summary = try await StoreAccess.withBackupNode(
+            configuration, isForRestore: true, restoring: identity
+        ) { node in
             // A killed node leaves its run file behind, so only an answer proves that a node is running.
             _ = try await node.missing(among: [])
             let isRunning = node is NodeClient

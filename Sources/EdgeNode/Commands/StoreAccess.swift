@@ -54,18 +54,19 @@ enum StoreAccess {
     /// Runs `body` with the configured store for a backup or a restore, in the same way as `withStore`.
     /// - Parameter identity: the `NodeFiles` that `body` will install if no node is running.
     static func withBackupNode<Result>(
-        _ configuration: NodeConfiguration, restoring identity: [String: [UInt8]]? = nil,
-        _ body: (any BackupNode) async throws -> Result
+        _ configuration: NodeConfiguration, isForRestore: Bool = false,
+        restoring identity: [String: [UInt8]]? = nil, _ body: (any BackupNode) async throws -> Result
     ) async throws -> Result {
         try await dispatch(
-            configuration, restoring: identity, running: { try await body($0) },
+            configuration, isForRestore: isForRestore, restoring: identity, running: { try await body($0) },
             offline: { hosting, pins, audit, _ in
                 try await body(LocalBackupNode(hosting, pins: pins, audit: audit))
             })
     }
 
     private static func dispatch<Result>(
-        _ configuration: NodeConfiguration, restoring files: [String: [UInt8]]? = nil,
+        _ configuration: NodeConfiguration, isForRestore: Bool = false,
+        restoring files: [String: [UInt8]]? = nil,
         running: (NodeClient) async throws -> Result,
         offline: (HostingService, ManagedPins, any AuditLog, Logger) async throws -> Result
     ) async throws -> Result {
@@ -92,7 +93,7 @@ enum StoreAccess {
         defer { auditFile?.close() }
         let store: ChunkStore
         do {
-            store = try await configuration.openStore(logger: logger)
+            store = try await configuration.openStore(logger: logger, isForRestore: isForRestore)
         } catch {
             if case StoreError.inUse = error { throw folder.unreachableNode }
             throw CommandFailure(opening: folder, error)

@@ -105,7 +105,8 @@ struct WarmCommand: AsyncParsableCommand {
             return try await run.run(request.modules, request.images)
         }
         line.end()
-        try await report(summary, client)
+        let reserveNote = location.url == nil ? configuration.storeConfiguration.reserveNote : nil
+        try await report(summary, client, reserveNote: reserveNote)
     }
 
     private func check(_ request: WarmRequest, _ site: OfflineCheck) async throws {
@@ -142,7 +143,9 @@ struct WarmCommand: AsyncParsableCommand {
 
     /// Reports what the node has cached. Only the node's own user can query that, so other users see what was
     /// fetched.
-    private func report(_ summary: PrefetchPlan.Summary, _ client: NodeClient) async throws {
+    private func report(_ summary: PrefetchPlan.Summary, _ client: NodeClient, reserveNote: String?)
+        async throws
+    {
         var isKnown = client.isTrusted
         var missing: [PrefetchPlan.File] = []
         if isKnown {
@@ -165,7 +168,8 @@ struct WarmCommand: AsyncParsableCommand {
         if !missing.isEmpty {
             problems.append(
                 "the store has no space for \(pluralize(missing.count, "fetched file")): raise "
-                    + "store.capacity, free disk space or remove pins, then run this again")
+                    + "store.capacity, free disk space or remove pins, then run this again"
+                    + (reserveNote.map { " (\($0))" } ?? ""))
         }
         guard problems.isEmpty else {
             throw CommandFailure(.incomplete, problems.joined(separator: "\n"))

@@ -78,7 +78,7 @@ struct RolloutInstaller {
         while true {
             let step = plan.next(after: outcome, view)
             if case .finish(let progress) = step {
-                result.progress = progress
+                result.progress = namingReserve(progress)
                 return result
             }
             if case .fetch(let revision, _) = step, adoptLimits(of: revision.content) {
@@ -90,6 +90,16 @@ struct RolloutInstaller {
                 outcome = result.failureKind == .denied ? .denied("\(error)") : .failed("\(error)")
             }
         }
+    }
+
+    /// Adds the store's default reserve to a failure for lack of space, because the disk still seems to have room.
+    private func namingReserve(_ progress: RolloutProgress) -> RolloutProgress {
+        guard progress.state == .failed, let detail = progress.detail, detail.hasPrefix("not enough space"),
+            let note = store.configuration.reserveNote
+        else { return progress }
+        var named = progress
+        named.detail = "\(detail) (\(note))"
+        return named
     }
 
     /// Whether this node has parts of a revision to fetch, or to wait for. It reads only the store.

@@ -65,7 +65,8 @@ package struct Importer: Sendable {
             throw CommandFailure(
                 .cannotCreate,
                 "the store is out of space (objects imported and kept: \(done.stored)); free space (edgenode "
-                    + "gc, edgenode unpin, store.capacity) and run the same import again")
+                    + "gc, edgenode unpin, store.capacity) and run the same import again"
+                    + (store.configuration.reserveNote.map { " (\($0))" } ?? ""))
         }
         return tally.summary
     }

@@ -31,12 +31,13 @@ extension NodeConfiguration {
     private static let sharedDiskReserve = DiskAllowance.share(0.2)
 
     /// Opens the store, and creates it if there is none.
-    package func openStore(logger: Logger, progress: @escaping @Sendable (String) -> Void = { _ in })
-        async throws
-        -> ChunkStore
-    {
+    /// - Parameter isForRestore: a store that is created for a restore gets no default reserve, so that the backup fits
+    ///   a disk like that of its node.
+    package func openStore(
+        logger: Logger, isForRestore: Bool = false, progress: @escaping @Sendable (String) -> Void = { _ in }
+    ) async throws -> ChunkStore {
         let settings = try await StateFile.onThread {
-            do { try DataDirectory(node.dataDirectory).markNewStore() } catch {
+            do { if !isForRestore { try DataDirectory(node.dataDirectory).markNewStore() } } catch {
                 logger.warning("the store will leave only store.reserved_free of the disk free: \(error)")
             }
             return storeConfiguration
@@ -52,7 +53,8 @@ extension NodeConfiguration {
             smallObjectLimit: Int(store.smallObjectLimit), deduplicateAfter: store.deduplicateAfter,
             maxUnused: store.maxUnused.map { ChunkStore.AgeLimit(pattern: $0.pattern, age: $0.age) }
                 + [Self.refusalsUnused])
-        if store.hasDefaultLimits, DataDirectory(node.dataDirectory).storeSharesDisk {
+        // Hosted content cannot be evicted, so the reserve would refuse pushes and restores.
+        if store.hasDefaultLimits, hostedTables.isEmpty, DataDirectory(node.dataDirectory).storeSharesDisk {
             configuration.preferredFree = Self.sharedDiskReserve.bytes(at: node.dataDirectory)
         }
         configuration.guaranteedSize = store.guaranteedSize.bytes(at: node.dataDirectory)

@@ -76,7 +76,8 @@ package struct MachineChecks {
                 .warning(
                     "disk", room, "the store evicts content when free space falls to store.reserved_free"))
         } else {
-            findings.append(.good("disk", room))
+            let note = configuration.storeConfiguration.reserveNote
+            findings.append(.good("disk", note.map { "\(room); \($0)" } ?? room))
         }
         if space.f_files > 0, space.f_favail * 50 < space.f_files {
             findings.append(
