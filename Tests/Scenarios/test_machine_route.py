@@ -35,6 +35,7 @@ class RouteScenario(RootScenario):
         self.authority = self.edge.folder / "hub.crt"
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.authority, self.edge.folder / "hub.key")
+        self.tls = context
         self.hub = self.serve(type("Hub", (Registry,), {"tls": context})())
         self.proxy, self.mirror = self.serve(ProxyTo(self.hub)), self.serve(Registry())
         self.hub.add("library/base", "1", PUBLIC)
@@ -84,6 +85,143 @@ class OwnMachine(RouteScenario):
         self.clients("restore", root)
         self.assertFalse(self.route_file.exists())
         wait_until(lambda: self.digest() is None, "the mirror's image is no longer served")
+
+    def test_a_later_servers_denial_is_no_verdict_while_the_mirror_is_unreachable(self) -> None:
+        self.start(HUB_ONLY + self.way)
+        self.mirror.add("library/own", "1", COMPANY)
+        self.clients("configure", self.root(self.docker))
+        self.assertEqual(self.digest("own"), COMPANY.digest)
+        self.expect(self.edge.ask("GET", "/v2/library/nowhere/manifests/1?ns=docker.io"), 404)
+        self.mirror.down = True
+        for denial in None, error(401, "UNAUTHORIZED"), error(403, "DENIED"):
+            self.hub.requests.clear()
+            self.hub.hook = lambda request, denial=denial: denial if "/own/" in request.path else None  # type: ignore[misc]
+            self.assertEqual(self.digest("own"), COMPANY.digest)
+            self.assertTrue(self.hub.requests)
+        self.assertEqual(self.digest(), PUBLIC.digest)
+
+    def test_a_mirror_that_is_unverified_or_wants_a_login_is_not_passed_over(self) -> None:
+        self.start(HUB_ONLY + self.way)
+        # The certificate is for Docker Hub's name.
+        unverified = self.serve(type("Mirror", (Registry,), {"tls": self.tls})())
+        self.mirror.logins = {"Basic secret"}
+        for url in unverified.url.replace("http:", "https:"), self.mirror.url:
+            root = self.root({"usr/bin/containerd": "", HUB_HOSTS: f'[host."{url}"]\n'})
+            self.assertIn(f"route: docker.io: {url}", self.clients("configure", root))
+            # The later requests meet the open circuit breaker.
+            self.assertEqual([self.digest() for _ in range(8)], [None] * 8)
+            self.assertEqual(self.hub.requests, [])
+
+    def test_settings_that_cannot_be_read_keep_the_route(self) -> None:
+        self.start(HUB_ONLY + self.way)
+        url, host = self.mirror.url, self.mirror.url.removeprefix("http://")
+        for program, path, text in (
+            ("dockerd", DAEMON, self.docker[DAEMON]),
+            ("containerd", HUB_HOSTS, f'[host."{url}"]\n'),
+            ("containerd", "etc/containerd/config.toml", f'version = 2\n[plugins."io.containerd.grpc.v1.cri".registry.mirrors."docker.io"]\nendpoint = ["{url}"]\n'),
+            ("podman", "etc/containers/registries.conf", f'[[registry]]\nlocation = "docker.io"\n[[registry.mirror]]\nlocation = "{host}"\n'),
+            ("buildkitd", "etc/buildkit/buildkitd.toml", f'[registry."docker.io"]\n  mirrors = ["{host}"]\n'),
+            ("k3s", "etc/rancher/k3s/registries.yaml", f"mirrors:\n  docker.io:\n    endpoint:\n      - {url}\n"),
+        ):
+            with self.subTest(path):
+                root = self.root({f"usr/bin/{program}": "", path: text})
+                self.clients("configure", root)
+                route, valid = self.route_file.read_text(), (root / path).read_text()
+                (root / path).write_text(valid + '\n["typo\n')
+                self.clients("update", root, status=73)
+                self.assertEqual(self.route_file.read_text(), route)
+                (root / path).write_text(valid)
+                (root / f"usr/bin/{program}").unlink()
+                self.clients("update", root)
+                self.assertEqual(self.route_file.read_text(), route)
+
+    def test_a_damaged_route_serves_the_cache_and_no_other_source(self) -> None:
+        self.start(HUB_ONLY + self.way)
+        root = self.root(self.docker)
+        self.clients("configure", root)
+        self.assertEqual(self.digest(), COMPANY.digest)
+        self.route_file.write_text("{")
+        self.start(HUB_ONLY + self.way)
+        self.assertEqual((self.digest(), self.digest("other"), self.hub.requests), (COMPANY.digest, None, []))
+        self.assertIn("cannot read the machine's route", self.edge.log)
+        self.clients("update", root)
+        wait_until(lambda: self.digest("other") == PUBLIC.digest, "the node follows the repaired route")
+        self.hub.down = self.mirror.down = True
+        self.assertEqual(self.digest(), COMPANY.digest)
+
+    def test_a_mirror_that_the_node_cannot_ask_as_the_client_does_is_left_alone(self) -> None:
+        self.start(HUB_ONLY)
+        hosts = {"usr/bin/containerd": "", HUB_HOSTS: '[host."https://m.test"]\n'}
+        registry = '[plugins."io.containerd.grpc.v1.cri".registry'
+        config = f'version = 2\n{registry}]\nconfig_path = "/etc/containerd/certs.d"\n{registry}.configs."m.test".auth]\nusername = "ann"\n'
+        login = {"root/.docker/config.json": '{"auths": {"https://m.test/v2/": {}}}'}
+
+        def docker(mirror: str, **more: Any) -> dict[str, str]:
+            return {"usr/bin/dockerd": "", DAEMON: json.dumps({"registry-mirrors": [mirror], **more})}
+
+        for reason, files in (
+            ("has a login", {**hosts, "etc/containerd/config.toml": config}),
+            ("has a login", {**hosts, **login, "usr/bin/nerdctl": ""}),
+            ("has a login", {**login, "usr/bin/buildkitd": "", "etc/buildkit/buildkitd.toml": '[registry."docker.io"]\nmirrors = ["m.test"]\n'}),
+            ("does not verify", docker("https://127.0.0.1:1")),
+            ("does not verify", docker("https://192.0.2.1", **{"insecure-registries": ["192.0.2.0/24"]})),
+            ("reaches its mirror through the proxy", docker("http://m.test", proxies={"http-proxy": self.proxy.url})),
+        ):
+            with self.subTest(files):
+                self.assertIn(f"pulls docker.io without the node, because it {reason}", self.clients("configure", self.root(files), "--dry-run"))
+
+    def test_the_shells_exceptions_apply_only_to_modules(self) -> None:
+        self.start(HUB_ONLY)
+        unit = f"[Service]\nEnvironment=HTTPS_PROXY={self.proxy.url}\n"
+        files = {"etc/systemd/system/docker.service.d/proxy.conf": unit, "etc/docker/certs.d/docker.io/ca.crt": self.authority.read_text()}
+        shell = {"etc/environment": f"https_proxy={self.proxy.url}\nno_proxy=*\n", "usr/bin/go": ""}
+        self.clients("configure", self.root({"usr/bin/dockerd": "", **files, **shell}))
+        route = json.loads(self.route_file.read_text())
+        self.assertEqual((route["proxy"], route["directMirrors"]), ({"url": self.proxy.url}, ["https://proxy.golang.org", "https://sum.golang.org"]))
+        self.assertEqual(self.digest(), PUBLIC.digest)
+
+    @needs_root
+    def test_a_users_file_does_not_steer_the_node_through_roots_profile(self) -> None:
+        self.start(HUB_ONLY)
+        proxy, authority = "export https_proxy=http://p.test:1\n", self.authority.read_text()
+        files = {"usr/bin/podman": "", "home/ann/env.sh": proxy, "etc/env.sh": proxy, "home/ann/ca.pem": authority, "etc/ca.pem": authority}
+        for profile, expected, ignored in (
+            ("[ -r /etc/env.sh ] && . /etc/env.sh", "https_proxy=http://p.test:1", None),
+            ("if [ -f /etc/env.sh ]; then . /etc/env.sh; fi", "https_proxy=http://p.test:1", None),
+            ('if [ "$USER" = ci ]; then . /etc/env.sh; fi', None, None),
+            ('if [ -f /etc/env.sh ] && [ "$USER" = ci ]; then . /etc/env.sh; fi', None, None),
+            (". /home/ann/env.sh", None, "/home/ann/env.sh"),
+            ("export SSL_CERT_FILE=/etc/ca.pem", "all upstreams: 1 CA", None),
+            ("export SSL_CERT_FILE=/home/ann/ca.pem", None, "/home/ann/ca.pem"),
+            ("export SSL_CERT_DIR=/home/ann", None, "/home/ann"),
+        ):
+            with self.subTest(profile):
+                report = self.clients("configure", self.root({**files, "etc/profile.d/ci.sh": profile}), "--dry-run", "--json")
+                self.assertEqual(next(iter(report["route"]), None), expected)
+                named = [note.split()[3].rstrip(",") for note in report["notes"] if note.startswith("the node ignores")]
+                self.assertEqual(named, [ignored] if ignored else [])
+
+    @needs_root
+    def test_the_profiles_keep_private_modules_from_the_checksum_database(self) -> None:
+        company = self.serve(ModuleProxy())
+        self.start(f'[go]\nupstreams = "{company.url}"\n')
+        for profile, uses_node in ("", True), ("GONOSUMDB=corp.test", False), ("GOPRIVATE=$(cat /etc/a)", False), ("GOSUMDB=off", False), ("GOAUTH=git", False):
+            with self.subTest(profile):
+                root = self.root({"usr/bin/go": "", "etc/passwd": PASSWD, ROOT_GO_ENV: f"GOPROXY={company.url}\n", "etc/profile.d/go.sh": f"export {profile}\n"})
+                self.clients("configure", root)
+                self.assertEqual(self.address in (root / ROOT_GO_ENV).read_text(), uses_node)
+
+    @needs_root
+    def test_sessions_without_the_profiles_goproxy_keep_their_source(self) -> None:
+        company = self.serve(ModuleProxy())
+        self.start(HUB_ONLY + self.way)
+        root = self.root({"usr/bin/go": "", "etc/passwd": PASSWD, ROOT_GO_ENV: "GOFLAGS=-v\n", "etc/profile.d/go.sh": f"export GOPROXY={company.url}\n"})
+        self.assertIn(f"/etc/profile.d/go.sh sets GOPROXY; to cache its modules, put http://{self.address}| at the start", self.clients("configure", root))
+        self.add(root, {"etc/profile.d/go.sh": f'export GOPROXY="http://{self.address}|{company.url}"\n'})
+        self.assertNotIn("sets GOPROXY", self.clients("configure", root))
+        self.assertEqual((root / ROOT_GO_ENV).read_text(), "GOFLAGS=-v\n")
+        for company.down in False, True:
+            self.expect(self.edge.ask("GET", "/corp.test/m/@v/v1.0.0.zip"), 200)
 
     def test_a_server_that_replaces_the_registry_keeps_its_refusals(self) -> None:
         self.start(HUB_ONLY + self.way)
@@ -255,6 +393,23 @@ class ClientNode(RouteScenario, ClientNodeScenario):
         self.members[0].stop()
         wait_until(lambda: self.digest() == COMPANY.digest, "the client node asks the mirror while its site is down")
 
+    def test_the_head_office_sees_a_till_that_keeps_its_mirror_until_the_remedy_is_applied(self) -> None:
+        self.head_office()
+        self.join(self.enrolled_site())
+        root = self.root(self.docker)
+        (note,) = [note for note in self.clients("configure", root, "--json")["notes"] if "conf.d: " in note]
+        self.assertIn("to get the images of rollouts, remove the client's mirror", note)
+        wait_until(lambda: "local_route_differs" in json.dumps(self.site("show", "shop")), "the head office has the till's problem")
+
+        member = self.members[0]
+        (member.folder / "conf.d").mkdir(exist_ok=True)
+        member.write("conf.d/mirror.toml", note.partition("conf.d: ")[2])
+        member.command("reload")
+        wait_until(lambda: self.mirror.url in (data_directory(self.edge) / "setup.json").read_text(), "the till learns of the site's source")
+        self.clients("update", root)
+        self.assertEqual((self.docker_mirrors(root)[0], self.digest()), (f"http://{self.address}", COMPANY.digest))
+        wait_until(lambda: "local_route_differs" not in problems(self.edge), "the problem ends")
+
     def test_a_server_of_an_enrolled_site_keeps_its_mirror_to_itself(self) -> None:
         self.head_office()
         self.enrolled_site()
@@ -313,6 +468,9 @@ class Laptop(OneMachine):
         self.assertIn("route: https_proxy=http://proxy.office.test:3128", self.configure(before="https_proxy=proxy.office.test:3128"))
         self.pc.run("edgenode clients update")
         self.assertIn("route: https_proxy", self.configure())
+        output = self.configure(before="no_proxy=.corp.test")
+        for line in "https_proxy=http://proxy.office.test:3128", "no_proxy=.corp.test":
+            self.assertIn(f"route: {line}", output)
         for self.internet.down in False, True:
             self.download()
         self.assertNotIn("route:", self.configure(before="https_proxy="))

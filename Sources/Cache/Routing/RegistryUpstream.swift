@@ -5,6 +5,14 @@ import Upstream
 
 /// The configuration of an upstream registry from which images are pulled through.
 public struct RegistryUpstream: Sendable, Equatable {
+    /// How far the endpoints come from the route of the node's machine (docs/reference/machine-route.md).
+    package enum MachineServers: Sendable {
+        case unused
+        case followed
+        /// The route's file is damaged, so no server may be asked.
+        case unknown
+    }
+
     /// The lifetime of the tags that are not revalidated on every pull, unless another is configured.
     package static let standardFreshFor = Duration.seconds(300)
 
@@ -15,6 +23,7 @@ public struct RegistryUpstream: Sendable, Equatable {
     public var endpoints: [UpstreamURL]
     /// The endpoints that are containerd's mirrors. The next endpoint is also tried after their 403 and 404.
     package internal(set) var mirrors: Set<UpstreamURL> = []
+    package var machineServers = MachineServers.unused
     /// The endpoints whose path replaces `/v2`.
     package internal(set) var apiRoots: Set<UpstreamURL> = []
     /// Whether the registry is unlisted, and may be contacted directly under `registry.containerd_hosts`.

@@ -1,3 +1,4 @@
+import Glibc
 import OCI
 import Routing
 import Support
@@ -53,6 +54,8 @@ package struct MachineRoute: Codable, Sendable, Equatable {
 
     package enum Fallback: String, Codable, Sendable { case nothing, modules, everything }
 
+    package struct Damage: Error {}
+
     private static let currentVersion = 1
 
     private var version = currentVersion
@@ -71,10 +74,17 @@ package struct MachineRoute: Codable, Sendable, Equatable {
 
     package static func path(in dataDirectory: String) -> String { dataDirectory + "/machine-route.json" }
 
-    /// Returns nil if the file is missing, unreadable or from a later release. Blocks.
-    package static func read(from dataDirectory: String) -> MachineRoute? {
-        let route = try? StateFile(path(in: dataDirectory)).read(MachineRoute.self)
-        return route?.version == currentVersion ? route : nil
+    /// Returns nil if the file is missing. Blocks.
+    /// - Throws: if the file exists, and is unreadable, invalid or from a later release.
+    package static func read(from dataDirectory: String) throws(Damage) -> MachineRoute? {
+        let path = path(in: dataDirectory)
+        var status = stat()
+        // Only another user's command, and never the node, cannot search the data directory.
+        if lstat(path, &status) != 0, [ENOENT, ENOTDIR, EACCES].contains(errno) { return nil }
+        let route: MachineRoute?
+        do { route = try StateFile(path).read(MachineRoute.self) } catch { throw Damage() }
+        if let route, route.version != currentVersion { throw Damage() }
+        return route
     }
 
     /// Identifies the content.
@@ -102,6 +112,7 @@ package struct MachineRoute: Codable, Sendable, Equatable {
     func applied(to upstream: RegistryUpstream, replacesServers: Bool) -> RegistryUpstream {
         guard let registry = registries[upstream.host.text] else { return upstream }
         var result = replacesServers ? registry.entry.applied(to: upstream) : upstream
+        if replacesServers { result.machineServers = .followed }
         result.authorities = registry.authorities
         return result
     }

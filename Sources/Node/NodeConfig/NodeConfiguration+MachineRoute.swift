@@ -50,10 +50,15 @@ extension NodeConfiguration {
         return sources
     }
 
+    /// Whether the node should follow its machine's route and cannot read it. It then serves only cached content of the
+    /// sources that the route may have replaced.
+    package var isMachineRouteUnknown: Bool { hasDamagedRouteFile && audience.followsMachineRoute }
+
     /// The machine's module proxies, unless the operator has chosen others.
     package var machineModuleProxies: UpstreamList? {
         guard go.upstreams == GoSettings().upstreams else { return nil }
-        return machineRoute?.moduleProxies.flatMap { try? UpstreamList(parsing: $0) }
+        let list = isMachineRouteUnknown ? "off" : machineRoute?.moduleProxies
+        return list.flatMap { try? UpstreamList(parsing: $0) }
     }
 
     /// The module proxies that the node contacts itself.
@@ -72,7 +77,10 @@ extension NodeConfiguration {
 
     /// The comments for `edgenode config show`. Blocks.
     package var machineRouteLines: [String] {
-        guard let route = MachineRoute.read(from: node.dataDirectory) else { return [] }
+        if isMachineRouteUnknown {
+            return ["", "# \(MachineRoute.path(in: node.dataDirectory)) cannot be read."]
+        }
+        guard let route = try? MachineRoute.read(from: node.dataDirectory) else { return [] }
         let effect =
             machineRoute == nil
             ? "It has no effect, because this node serves other machines or has a parent:"
@@ -83,8 +91,10 @@ extension NodeConfiguration {
 
     /// Returns the registry with the machine's mirrors and CAs, as far as the operator's settings leave room for them.
     func withMachineRoute(_ upstream: RegistryUpstream, of entry: RegistryEntry?) -> RegistryUpstream {
-        machineRoute?.applied(to: upstream, replacesServers: entry.map(followsMachineRoute) ?? true)
-            ?? upstream
+        let replacesServers = entry.map(followsMachineRoute) ?? true
+        var result = machineRoute?.applied(to: upstream, replacesServers: replacesServers) ?? upstream
+        if replacesServers, isMachineRouteUnknown { result.machineServers = .unknown }
+        return result
     }
 
     func withContainerdServers(_ upstream: RegistryUpstream) -> RegistryUpstream {
@@ -104,7 +114,13 @@ extension NodeConfiguration {
     mutating func readMachineRoute() {
         let directory = node.dataDirectory
         hasClusterFiles = Self.clusterFiles.contains { Glibc.access("\(directory)/\($0)", F_OK) == 0 }
-        follow(MachineRoute.read(from: directory))
+        do throws(MachineRoute.Damage) {
+            follow(try MachineRoute.read(from: directory))
+            hasDamagedRouteFile = false
+        } catch {
+            follow(nil)
+            hasDamagedRouteFile = true
+        }
     }
 
     /// Follows the route if the node serves only its machine.

@@ -44,6 +44,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var distributed = AppliedLayers()
     /// Nil unless the node follows its machine's route. It may contain the password of a proxy.
     package internal(set) var machineRoute: MachineRoute?
+    /// Whether `machine-route.json` exists and cannot be used.
+    var hasDamagedRouteFile = false
     /// Whether the data directory has the files of a cluster's member.
     var hasClusterFiles = false
     var source: ConfigurationSource?
@@ -221,6 +223,7 @@ extension NodeConfiguration {
         next.resolveMode(site: staysCorrupt ? running.mode.site : mode.site)
         // The listeners of the running node decide whom it serves.
         next.hasClusterFiles = hasClusterFiles
+        next.hasDamagedRouteFile = hasDamagedRouteFile
         next.follow(machineRoute)
         return (next, report)
     }

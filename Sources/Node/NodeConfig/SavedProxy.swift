@@ -28,12 +28,8 @@ package struct SavedProxy: Codable, Sendable, Equatable {
         plainURL = SystemProxies.value(of: "HTTP_PROXY", in: environment)?.text
     }
 
-    /// Adds what another client with the same proxy reaches directly, and its HTTP_PROXY.
+    /// Adds the HTTP_PROXY of another client with the same proxy. Its exceptions do not apply to this client's servers.
     package mutating func merge(_ other: SavedProxy) {
-        var seen: Set<Substring> = []
-        let entries = [exceptions, other.exceptions].compactMap(\.self)
-            .flatMap { $0.split { $0 == "," || $0.isWhitespace } }
-        exceptions = entries.filter { seen.insert($0).inserted }.joined(separator: ",").nilIfEmpty
         plainURL = plainURL ?? other.plainURL
     }
 

@@ -95,6 +95,7 @@ package struct UpstreamProbe: Sendable {
             }
         }
         defer { request.cancel() }
+        var isUnverified = false
         var told: [String: UpstreamReach] = [:]
         var others = UpstreamReach(.unreachable, reason: "\(name) does not answer")
         switch try? await answer.value(until: deadline) {
@@ -107,17 +108,31 @@ package struct UpstreamProbe: Sendable {
         case .failure(.refused(let refusal)) where upstream.isParent && refusal.status < 500:
             let cause = [401, 403].contains(refusal.status) ? "refuses to tell" : "runs an older release"
             others = UpstreamReach(.unknown, reason: "\(name) \(cause)")
-        case .failure(let failure): others.reason = "\(failure)"
+        case .failure(let failure):
+            others.reason = "\(failure)"
+            isUnverified = failure.isFailedVerification
         case nil: break
         }
         // A client node then fetches for itself, and says nothing about the way that it normally takes.
         if upstream.base.origin == .site, others.state == .unreachable { others.state = .unknown }
         let results = sources.map { source in
             var result = told[source] ?? others
+            // The node asks no later server then, and cannot tell whether the client accepts the certificate.
+            if isUnverified, isMachineMirror(upstream, of: source) {
+                let remedy = "its pulls are not cached until the client has the mirror's CA"
+                result = UpstreamReach(.unknown, reason: "\(others.reason ?? name); \(remedy)")
+            }
             result.isThroughParent = upstream.isParent ? true : nil
             return (source, result)
         }
         return Dictionary(results) { $1 }
+    }
+
+    private func isMachineMirror(_ upstream: Upstream, of source: String) -> Bool {
+        guard let host = try? RegistryHost(source), let registry = directory.upstream(host) else {
+            return false
+        }
+        return registry.machineServers == .followed && registry.mirrors.contains(upstream.base)
     }
 
     private func askParent(_ parent: Upstream, about sources: [String], _ deadline: ContinuousClock.Instant)

@@ -216,18 +216,17 @@ public final class RegistryClient: RegistrySource {
         as identity: UpstreamIdentity, over connection: RegistryConnection
     ) async throws(UpstreamFailure) -> (metadata: ManifestMetadata, bytes: [UInt8]) {
         let ask = Self.ask(.manifest, reference, repository, accept)
-        var failure: UpstreamFailure?
+        var failures = EndpointFailures(of: connection.upstream)
         // Try the endpoints one by one, so that a mismatch at one does not prevent trying the next.
         for endpoint in connection.endpoints {
             do throws(UpstreamFailure) {
                 let reply = try await connection.reply(to: ask, as: identity, at: [endpoint])
                 return try await proven(reply, reference)
             } catch {
-                if error.isDenial || error == .cancelled { throw error }
-                failure = error
+                try failures.add(error, at: endpoint)
             }
         }
-        throw failure ?? .unreachable(upstream: repository.registry.text, reason: "no endpoint is configured")
+        throw failures.result
     }
 
     /// Reads a manifest body and verifies its digest and type.

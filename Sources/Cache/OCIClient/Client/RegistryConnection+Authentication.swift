@@ -1,4 +1,5 @@
 import ChunkStore
+import Routing
 import Support
 import Upstream
 
@@ -11,7 +12,31 @@ extension RegistryConnection {
         to request: UpstreamRegistryRequest, as identity: UpstreamIdentity, at locations: [Endpoint]? = nil
     ) async throws(UpstreamFailure) -> Reply {
         try admit(identity)
-        var locations = locations ?? endpoints
+        let locations = locations ?? endpoints
+        if upstream.machineServers == .unknown, upstream.parents.isEmpty {
+            throw .unable(
+                upstream: upstream.host.text,
+                reason: "machine-route.json is damaged; run: sudo edgenode clients configure")
+        }
+        guard upstream.machineServers == .followed, locations.count > 1 else {
+            return try await verifiedReply(to: request, as: identity, at: locations)
+        }
+        // Each server gets its chance to ask for a login before its failure is weighed against the others'.
+        var failures = EndpointFailures(of: upstream)
+        for endpoint in locations {
+            do throws(UpstreamFailure) {
+                return try await verifiedReply(to: request, as: identity, at: [endpoint])
+            } catch {
+                try failures.add(error, at: endpoint)
+            }
+        }
+        throw failures.result
+    }
+
+    private func verifiedReply(
+        to request: UpstreamRegistryRequest, as identity: UpstreamIdentity, at locations: [Endpoint]
+    ) async throws(UpstreamFailure) -> Reply {
+        var locations = locations
         while true {
             let reply = try await firstReply(to: request, as: identity, at: locations)
             // A response verifies a client's credentials for the whole repository, so it must not come from a

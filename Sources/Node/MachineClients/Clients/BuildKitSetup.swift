@@ -11,7 +11,10 @@ struct BuildKitSetup {
     let machine: Machine
 
     var routes: [RegistryRoute] {
-        guard let tables = try? Self.tables(in: machine.text(Self.path) ?? "") else { return [] }
+        guard let tables = try? Self.tables(in: machine.text(Self.path) ?? "") else {
+            return machine.earlierRoutes(of: .buildkit)
+        }
+        let logins = machine.rootsDockerLogins
         return machine.facts.registries.map { registry in
             let mirrors = (tables[registry.text]?["mirrors"]?.stringValues ?? []).map { entry in
                 let location = entry.firstRange(of: "://").map { String(entry[$0.upperBound...]) } ?? entry
@@ -24,10 +27,12 @@ struct BuildKitSetup {
                     isSpecial: table?["keypair"] != nil || table?["tlsconfigdir"] != nil,
                     authorityFiles: table?["ca"]?.stringValues ?? [])
             }
-            return RegistryRoute(
+            var route = RegistryRoute(
                 to: registry, mirrors: mirrors,
                 authorityFiles: tables[registry.text]?["ca"]?.stringValues ?? [],
                 isNode: machine.isNode)
+            route.note(logins: logins)
+            return route
         }
     }
 

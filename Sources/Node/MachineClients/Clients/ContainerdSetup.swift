@@ -14,15 +14,42 @@ struct ContainerdSetup {
 
     /// The routes of the CRI plugin if that is in use, and otherwise those of ctr and nerdctl.
     var routes: [RegistryRoute] {
-        let config = usesCRI ? (try? readConfig()).flatMap { $0.isCRIDisabled ? nil : $0 } : nil
-        let listed = config.map(Self.directories) ?? []
-        if let config, listed.isEmpty, let legacy = try? legacySetup(in: config) {
-            return machine.facts.registries.compactMap { try? route(to: $0, by: legacy) }
+        do throws(SettingsError) {
+            let config = usesCRI ? try readConfig() : nil
+            guard let config, !config.isCRIDisabled else { return routes(in: Self.standardDirectories) }
+            let listed = Self.directories(of: config)
+            guard listed.isEmpty, let legacy = try legacySetup(in: config) else {
+                return routes(in: listed.isEmpty ? Self.standardDirectories : listed)
+            }
+            return machine.registryRoutes(of: .containerd) { try route(to: $0, by: legacy) }
+        } catch {
+            return machine.earlierRoutes(of: .containerd)
         }
-        let hosts = HostsSetup(
-            machine: machine, client: .containerd,
-            directories: listed.isEmpty ? Self.standardDirectories : listed)
-        return machine.facts.registries.compactMap { try? hosts.route(to: $0) }
+    }
+
+    private func routes(in directories: [String]) -> [RegistryRoute] {
+        machine.registryRoutes(of: .containerd, reading: hosts(in: directories).route)
+    }
+
+    private func hosts(in directories: [String]) -> HostsSetup {
+        HostsSetup(machine: machine, client: .containerd, directories: directories, logins: logins)
+    }
+
+    /// The hosts for which the CRI plugin or root's nerdctl has a login.
+    private var logins: [String] {
+        var hosts = machine.program("nerdctl") == nil ? [] : machine.rootsDockerLogins
+        guard usesCRI, let config = try? readConfig(), !config.isCRIDisabled else { return hosts }
+        for path in Set(
+            [Self.configFile, config.lastCRIFile ?? Self.configFile] + config.legacySettings.keys)
+        {
+            guard let root = try? TOMLNode(machine.text(path) ?? "", in: path) else { continue }
+            for plugin in (root["plugins"]?.members ?? [:]).values {
+                let configs = plugin["registry"]?["configs"]?.members ?? [:]
+                hosts += configs.filter { $0.value["auth"] != nil }.map(\.key)
+                hosts += (plugin["registry"]?["auths"]?.members ?? [:]).keys.map(ListedMirror.host)
+            }
+        }
+        return hosts
     }
 
     /// Nothing uses the CRI plugin of the containerd that comes with docker.
@@ -37,16 +64,12 @@ struct ContainerdSetup {
     {
         let hosts = try TOMLNode(legacy.settings.hostsText(for: registry.text), in: legacy.path)
         var route = RegistryRoute(to: registry, hosts: hosts, isNode: machine.isNode)
-        let table = try TOMLNode(try machine.text(legacy.path) ?? "", in: legacy.path)["plugins"]?[
-            legacy.plugin]?["registry"]
-        route.note(logins: (table?["configs"]?.members ?? [:]).filter { $0.value["auth"] != nil }.map(\.key))
+        route.note(logins: logins)
         return route
     }
 
     func add(to plan: inout ClientPlan) throws(SettingsError) {
-        let standard = HostsSetup(
-            machine: machine, client: .containerd, directories: Self.standardDirectories)
-        let mirrored = standard.add(to: &plan)
+        let mirrored = hosts(in: Self.standardDirectories).add(to: &plan)
         plan.checks += mirrored.prefix(1).map { .init(tool: .ctr, client: .containerd, registry: $0) }
         guard usesCRI else { return }
         let config = try readConfig()
@@ -57,7 +80,7 @@ struct ContainerdSetup {
         }
         var checked = mirrored
         if let first = listed.first, first != MachineClient.containerdHosts {
-            checked = HostsSetup(machine: machine, client: .containerd, directories: listed).add(to: &plan)
+            checked = hosts(in: listed).add(to: &plan)
         }
         if try needsConfigPath(config, listed: listed) {
             try setConfigPath(in: config, to: listed.first ?? MachineClient.containerdHosts, plan: &plan)

@@ -8,7 +8,7 @@ struct DockerSetup {
 
     let machine: Machine
 
-    var routes: [RegistryRoute] { machine.facts.registries.compactMap { try? hosts.route(to: $0) } }
+    var routes: [RegistryRoute] { machine.registryRoutes(of: .docker, reading: hosts.route) }
 
     private var hosts: HostsSetup {
         HostsSetup(machine: machine, client: .docker, directories: [MachineClient.dockerHosts])

@@ -15,30 +15,32 @@ struct GoSetup {
         let variables: [UInt8]
     }
 
+    /// The variables that decide which logins go sends, and which modules it keeps from the checksum database.
+    private static let privacyNames = ["GOAUTH", "GONOPROXY", "GONOSUMDB", "GOPRIVATE", "GOSUMDB"]
+    private static let publicDatabases: [Substring] = ["sum.golang.org", "sum.golang.google.cn"]
+
     let machine: Machine
 
     var defaults: Defaults {
         let goRoot = machine.program("go").map { $0 + "/../../go.env" }
-        var variables = VariableFile(goRoot.flatMap { try? machine.read($0) } ?? [])
-        // If the node has taken the GOPROXY of the system's profiles, that is every user's.
-        if let adopted = machine.routes.moduleProxies,
-            let exported = ShellProfiles(on: machine).variables["GOPROXY"],
-            ModuleRoute(exported, isNode: machine.isNode).setting == adopted
-        {
-            variables["GOPROXY"] = exported
-        }
-        return Defaults(variables: variables.bytes)
+        return Defaults(variables: goRoot.flatMap { try? machine.read($0) } ?? [])
     }
 
     /// Returns the route of root's go.
     /// - Parameters:
     ///   - exported: the `GOPROXY` of the system's profiles.
     ///   - ofCaller: that of root's shell alone. No other session has it, so it counts only if it is a public proxy.
-    func rootsRoute(exported: String?, ofCaller: String?) -> ModuleRoute {
+    ///   - earlier: the node's present proxies, which stand in for a file that cannot be read.
+    func rootsRoute(exported: String?, ofCaller: String?, earlier: String?) -> ModuleRoute {
         let home = machine.rootAccount.map(\.home).flatMap {
             machine.root.status(of: $0)?.st_uid == 0 ? $0 : nil
         }
-        let own = VariableFile(home.flatMap { try? machine.read($0 + Machine.goSettingsPath) } ?? [])
+        var own = VariableFile([])
+        do throws(SettingsError) {
+            if let home { own = VariableFile(try machine.read(home + Machine.goSettingsPath) ?? []) }
+        } catch {
+            own["GOPROXY"] = earlier
+        }
         let transient = ofCaller.flatMap { ModuleRoute($0, isNode: machine.isNode).isPublic ? $0 : nil }
         let lists = [exported, own["GOPROXY"], transient, VariableFile(defaults.variables)["GOPROXY"]]
         let list = lists.compactMap(\.self).first { !$0.isEmpty } ?? ClientSettings.standardProxies
@@ -50,29 +52,62 @@ struct GoSetup {
         guard !route.isPublic else { return route }
         let netrc = home.flatMap { try? machine.text($0 + "/.netrc") } ?? ""
         let words = Set(netrc.split(whereSeparator: \.isWhitespace).map { String($0.prefix { $0 != ":" }) })
-        route.hasLogin =
-            value("GOAUTH").map { $0 != "netrc" && $0 != "off" } == true
-            || route.proxies.contains { words.contains($0.origin.host) }
+        route.hasLogin = route.proxies.contains { words.contains($0.origin.host) }
+        // A session has go's files alone, or the profiles too, of which it may read only some.
+        let profiles = ShellProfiles(on: machine, home: home)
+        let exports = profiles.exports.filter { Self.privacyNames.contains($0.name) }
+        var sessions = [[:], profiles.variables]
+        for export in exports {
+            if let text = export.value {
+                sessions.append(profiles.variables.merging([export.name: text]) { $1 })
+            } else if export.name == "GOAUTH" {
+                route.hasLogin = true
+            } else {
+                route.hasUncheckedModules = true
+            }
+        }
+        for session in sessions {
+            let authentication = session["GOAUTH"] ?? value("GOAUTH") ?? "netrc"
+            if authentication != "netrc", authentication != "off" { route.hasLogin = true }
+            if hasUncheckedModules(under: { session[$0] ?? value($0) }) { route.hasUncheckedModules = true }
+        }
+        return route
+    }
+
+    /// Whether go keeps modules from the public checksum database that the node would look up there.
+    private func hasUncheckedModules(under value: (String) -> String?) -> Bool {
         let hidden =
             Self.patterns(in: value("GONOPROXY") ?? value("GOPRIVATE") ?? "")
             + machine.facts.confidentialModules
+        let database = value("GOSUMDB")?.prefix { $0 != "+" && $0 != " " }
         let unchecked =
-            value("GOSUMDB") == "off"
+            database.map(Self.publicDatabases.contains) == false
             ? ["*"] : Self.patterns(in: value("GONOSUMDB") ?? value("GOPRIVATE") ?? "")
-        route.hasUncheckedModules = !unchecked.allSatisfy { Self.covers(hidden, $0) }
-        return route
+        return !unchecked.allSatisfy { Self.covers(hidden, $0) }
     }
 
     /// Plans the settings of the users who are created later.
     /// - Parameter checksRoot: whether root's go uses the node.
     func add(checksRoot: Bool, to plan: inout ClientPlan) {
         if checksRoot { plan.checks.append(.init(tool: .go, client: .go, registry: nil)) }
+        noteExportedProxies(in: &plan)
         guard machine.root.exists(Machine.futureUsersHome) else { return }
         do throws(SettingsError) {
             try add(home: Machine.futureUsersHome, of: "future users", defaults: defaults, to: &plan)
         } catch {
             plan.notes.append("go of future users does not use the node, because \(error)")
         }
+    }
+
+    /// A variable overrides go's file, so only the administrator can put the node before a `GOPROXY` of the profiles.
+    private func noteExportedProxies(in plan: inout ClientPlan) {
+        guard let adopted = machine.routes.moduleProxies,
+            let exported = ShellProfiles(on: machine, readsOnlyRootsFiles: true)["GOPROXY"],
+            let list = exported.value, ModuleRoute(list).setting == adopted
+        else { return }
+        plan.notes.append(
+            "go in login shells does not use the node, because \(exported.path) sets GOPROXY; to cache its modules, "
+                + "put \(machine.mirror)| at the start of that value, and the value in quotes")
     }
 
     /// Plans a user's settings. Runs in the user's process.

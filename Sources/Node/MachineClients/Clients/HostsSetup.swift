@@ -14,6 +14,8 @@ struct HostsSetup {
     let client: MachineClient
     /// The directories that the client searches, of which the first is written.
     let directories: [String]
+    /// The hosts for which the client has a login.
+    var logins: [String] = []
 
     /// Returns the registries that get the mirror.
     func add(to plan: inout ClientPlan) -> [RegistryHost] {
@@ -55,6 +57,10 @@ struct HostsSetup {
 
     /// Returns the client's own route. It also covers a dockerd that reads only the certificates in its directories.
     func route(to registry: RegistryHost) throws(SettingsError) -> RegistryRoute {
+        if client == .docker, machine.docker?.settings == nil {
+            _ = try machine.read(DockerDaemon.settingsPath)
+            throw SettingsError(DockerDaemon.settingsPath, "is not a JSON object")
+        }
         let directory = candidates(for: registry)[0]
         let path = directory + "/hosts.toml"
         let readsFile = client != .docker || machine.docker?.usesHostsFiles == true
@@ -64,8 +70,10 @@ struct HostsSetup {
         if client == .docker, try TOMLNode(text, in: path)["host"]?.members.isEmpty != false {
             text += "\n" + MarkedText.text(of: try dockerSettings(for: registry).tables)
         }
-        return RegistryRoute(
+        var route = RegistryRoute(
             to: registry, hosts: try TOMLNode(text, in: path), in: directory, isNode: machine.isNode)
+        route.note(logins: logins)
+        return route
     }
 
     private func candidates(for registry: RegistryHost) -> [String] {
@@ -165,8 +173,13 @@ struct HostsSetup {
             let isRegistry = isInsecure && host == registry.text
             let capabilities = isRegistry ? MirrorSettings.serverCapabilities : HostsEditor.mirrorCapabilities
             tables += HostsEditor.table(for: url, capabilities: capabilities)
-            if insecure.contains(host) { tables.append("  skip_verify = true") }
-            tables += try certificateKeys(in: "\(directories[0])/\(host)").map { "  " + $0 }
+            let certificates = try certificateKeys(in: "\(directories[0])/\(host)")
+            let origin = try? UpstreamURL(parsing: url).origin
+            let isUnverified =
+                certificates.isEmpty && origin?.scheme == .https
+                && origin.map { machine.docker?.isInsecure($0) } == true
+            if insecure.contains(host) || isUnverified { tables.append("  skip_verify = true") }
+            tables += certificates.map { "  " + $0 }
         }
         return (server, tables)
     }

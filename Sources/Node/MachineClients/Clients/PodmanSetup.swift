@@ -104,7 +104,7 @@ struct PodmanSetup {
 
     /// The routes of the system's settings, to the registries that can have a mirror.
     var routes: [RegistryRoute] {
-        guard let system = try? systemView() else { return [] }
+        guard let system = try? systemView() else { return machine.earlierRoutes(of: .podman) }
         return machine.facts.registries
             .filter { settingsObstacle(for: $0, in: system, writingTo: Self.systemDirectory) == nil }
             .map { route(to: $0, in: system) }
@@ -191,7 +191,7 @@ struct PodmanSetup {
         ]
         let names = files.flatMap { path -> [String] in
             let logins = (try? machine.read(path)).flatMap { try? JSONCoding.decode(Logins.self, from: $0) }
-            return (logins?.auths ?? [:]).keys.map { String($0.prefix { $0 != "/" }) }
+            return (logins?.auths ?? [:]).keys.map(ListedMirror.host)
         }
         return Set(names).sorted()
     }

@@ -11,7 +11,10 @@ struct RancherSetup {
     private var path: String { client.rancherRegistries }
 
     var routes: [RegistryRoute] {
-        let root = try? YAMLNode.root(of: machine.text(path) ?? "", in: path)
+        let root: YAMLNode?
+        do throws(SettingsError) { root = try YAMLNode.root(of: machine.text(path) ?? "", in: path) } catch {
+            return machine.earlierRoutes(of: client)
+        }
         guard root?[merged: "mirrors"]?[merged: "*"] == nil else { return [] }
         let configs = root?[merged: "configs"]
         func tls(_ key: String, of host: String) -> String? {

@@ -19,15 +19,22 @@ struct RouteSetup {
     /// Sets the machine's `routes`. Call this before the clients' own settings are planned.
     func add(to plan: inout ClientPlan) {
         let environments = ClientEnvironments(on: machine)
-        let clients = Self.precedence.filter(machine.clients.contains).map { read($0, environments) }
+        let present = Self.nodeFile(at: MachineRoute.path(in: machine.dataDirectory)).flatMap {
+            try? JSONCoding.decode(MachineRoute.self, from: $0)
+        }
+        let clients = Self.precedence.filter(machine.clients.contains).map { read($0, environments, present) }
         plan.clientRoutes = clients
         var node = machine.facts.routing ?? NodeRouting()
         if !node.hasProxy, clients.contains(where: { SavedProxy(ofClient: $0.variables) != nil }) {
             node.hasProxy = environments.hasNodeProxy
         }
-        let routes = RoutePlan(
+        var routes = RoutePlan(
             clients, node: node, hasPrivateModules: !machine.facts.confidentialModules.isEmpty,
             certificates: machine.certificates)
+        // dockerd's proxy may be in the file that cannot be read.
+        if let present, machine.clients.contains(.docker), machine.docker?.settings == nil {
+            routes.keepProxy(of: present)
+        }
         let bypassing = routes.bypassingClients.map(\.rawValue).joined(separator: ", ")
         guard machine.task == .configure || machine.records.route != nil else {
             machine.routes.keepsClients = true
@@ -39,7 +46,14 @@ struct RouteSetup {
             return
         }
         machine.routes = routes.decision
-        machine.records.route = SetupRecords.Route(callerVariables: environments.caller)
+        let registries = clients.map { ($0.kind.rawValue, $0.registries.map(\.record)) }
+        machine.records.route = SetupRecords.Route(
+            callerVariables: environments.caller, registries: Dictionary(registries) { $1 })
+        for path in environments.ignoredFiles(of: clients.map(\.variables)) {
+            plan.notes.append(
+                "the node ignores \(SettingsError.printable(path)), because other users than root can change it; "
+                    + "move its content to a file of root's, such as one in /etc")
+        }
         if node.audience != .machine, !bypassing.isEmpty {
             plan.warnings.append(Problem(.localRouteDiffers, subject: bypassing))
         }
@@ -94,8 +108,10 @@ struct RouteSetup {
         try? MachineRoot.readRegularFile(path, named: path, limit: 16 << 20)
     }
 
-    /// A client whose files cannot be read has no route here. Its own setup reports the error.
-    private func read(_ kind: MachineClient, _ environments: ClientEnvironments) -> RoutePlan.Client {
+    /// A client whose files cannot be read keeps its earlier route. Its own setup reports the error.
+    private func read(_ kind: MachineClient, _ environments: ClientEnvironments, _ present: MachineRoute?)
+        -> RoutePlan.Client
+    {
         var client = RoutePlan.Client(kind: kind, variables: environments.variables(of: kind))
         client.isProxyTransient = environments.isTransient(client.variables)
         let authorities = try? machine.addedAuthorities(
@@ -109,7 +125,8 @@ struct RouteSetup {
         case .k3s, .rke2: client.registries = RancherSetup(machine: machine, client: kind).routes
         case .go:
             client.modules = GoSetup(machine: machine).rootsRoute(
-                exported: environments.profiles["GOPROXY"], ofCaller: environments.caller["GOPROXY"])
+                exported: environments.profiles["GOPROXY"], ofCaller: environments.caller["GOPROXY"],
+                earlier: present?.moduleProxies)
         }
         return client
     }

@@ -1,5 +1,6 @@
 import Glibc
 import Support
+import Upstream
 
 /// The system's dockerd: its settings, and its state if it is running.
 package struct DockerDaemon: Sendable {
@@ -75,6 +76,14 @@ package struct DockerDaemon: Sendable {
             let name = entry.firstRange(of: "://").map { entry[$0.upperBound...] } ?? entry[...]
             return name.trimmed { $0 == "/" }
         }
+    }
+
+    /// Whether dockerd accepts any certificate from a server, as far as that shows without a DNS lookup.
+    func isInsecure(_ origin: UpstreamOrigin) -> Bool {
+        let ofOptions = zip(options, options.dropFirst()).filter { $0.0 == "--insecure-registry" }.map(\.1)
+        let entries = insecureRegistries + ofOptions
+        return origin.isLoopback || entries.contains(origin.authority)
+            || ProxyExceptions(entries.filter { $0.contains("/") }).contains(origin)
     }
 
     package func has(option: String) -> Bool { options.contains(option) }

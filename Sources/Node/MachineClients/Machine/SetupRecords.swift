@@ -45,6 +45,8 @@ struct SetupRecords: Codable, Equatable, Sendable {
     struct Route: Codable, Equatable, Sendable {
         /// See `ClientEnvironments.caller`.
         var callerVariables: [String: String]
+        /// The routes of each client at the last run, which stand in for settings that cannot be read.
+        var registries: [String: [RegistryRoute.Record]]?
     }
 
     static let directory = "/var/lib/edgenode-setup"

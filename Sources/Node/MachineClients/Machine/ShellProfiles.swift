@@ -34,9 +34,12 @@ struct ShellProfiles {
     private var fileCount = 0
     private let machine: Machine
     private let home: String?
+    private let readsOnlyRootsFiles: Bool
 
     /// Reads the system's files, and then those in `home`. Only that user's process may pass a home.
-    init(on machine: Machine, home: String? = nil) {
+    /// - Parameter readsOnlyRootsFiles: whether to skip the files that other users than root can change.
+    init(on machine: Machine, home: String? = nil, readsOnlyRootsFiles: Bool = false) {
+        self.readsOnlyRootsFiles = readsOnlyRootsFiles
         self.machine = machine
         self.home = home
         func files(_ directory: String, _ suffix: String) -> [String] {
@@ -76,6 +79,7 @@ struct ShellProfiles {
     }
 
     private mutating func read(_ path: String) -> [UInt8] {
+        if readsOnlyRootsFiles, machine.isOpenToUsers(path) { return [] }
         guard fileCount < Self.fileLimit, let bytes = try? machine.read(path) else { return [] }
         fileCount += 1
         return bytes
@@ -103,8 +107,13 @@ struct ShellProfiles {
         }
     }
 
-    private mutating func addScript(_ path: String) {
-        var conditionDepth = 0
+    /// - Parameter isConditional: whether a condition decides if the script is read.
+    private mutating func addScript(_ path: String, isConditional: Bool = false) {
+        // The open conditions, each with the file whose existence is all that it tests.
+        var conditions: [String?] = []
+        var isInTest = false
+        // The same for the commands before `&&`.
+        var chainTest: String?
         var functionDepth = 0
         var exportsAll = false
         for command in ShellScript.commands(in: read(path)) {
@@ -112,19 +121,27 @@ struct ShellProfiles {
             if words.first?.literal == "function" { words = words.dropFirst(2) }
             keywords: while let keyword = words.first?.literal {
                 switch keyword {
-                case "if", "case", "for", "while", "until": conditionDepth += 1
-                case "fi", "esac", "done": conditionDepth = max(0, conditionDepth - 1)
+                case "if":
+                    conditions.append(testedFile(in: words.dropFirst()))
+                    isInTest = true
+                case "case", "for", "while", "until": conditions.append(nil)
+                case "fi", "esac", "done": _ = conditions.popLast()
+                case "else", "elif": conditions = conditions.dropLast() + [nil]
+                case "then": isInTest = false
                 case "{": functionDepth += 1
                 case "}": functionDepth = max(0, functionDepth - 1)
-                case "then", "else", "do": break
+                case "do": break
                 default: break keywords
                 }
                 words.removeFirst()
             }
+            if isInTest, command.isChained { conditions = conditions.dropLast() + [nil] }
+            let tests = conditions + (command.isChained ? [chainTest] : [])
+            chainTest = command.isChained ? nil : testedFile(in: words)
             func assignment(_ name: String, _ value: String?, isLocal: Bool = false) -> Assignment {
                 Assignment(
                     name: name, value: value, path: path,
-                    isConditional: conditionDepth > 0 || command.isChained,
+                    isConditional: isConditional || !tests.isEmpty,
                     isLocal: isLocal || functionDepth > 0)
             }
             let arguments = words.dropFirst().compactMap(\.literal)
@@ -135,7 +152,8 @@ struct ShellProfiles {
             case ".", "source":
                 guard functionDepth == 0, let file = words.dropFirst().first.flatMap(expand) else { break }
                 let inHome = home.flatMap { home in file.removing(prefix: "~/").map { "\(home)/\($0)" } }
-                if inHome != nil || file.hasPrefix("/") { addScript(inHome ?? file) }
+                guard inHome != nil || file.hasPrefix("/") else { break }
+                addScript(inHome ?? file, isConditional: isConditional || tests.contains { $0 != file })
             default:
                 let isDeclaration = ["export", "declare", "typeset"].contains(program)
                 let exports = program == "export" || isDeclaration && arguments.contains("-x")
@@ -149,6 +167,15 @@ struct ShellProfiles {
                 }
             }
         }
+    }
+
+    /// Returns the file of a command such as `[ -f FILE ]`.
+    private func testedFile(in words: ArraySlice<ShellScript.Word>) -> String? {
+        let operands = words.dropFirst().filter { $0.literal != "]" && $0.literal != "]]" }
+        guard ["[", "[[", "test"].contains(words.first?.literal), operands.count == 2,
+            ["-e", "-f", "-r", "-s"].contains(operands[0].literal)
+        else { return nil }
+        return expand(operands[1])
     }
 
     private static func words(ofAliases words: ArraySlice<ShellScript.Word>) -> [ShellScript.Word] {

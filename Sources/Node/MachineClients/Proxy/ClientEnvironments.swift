@@ -5,10 +5,10 @@ import Support
 /// The variables that choose a client's route, as root has set them for shells and daemons. Values may contain passwords.
 /// All methods block.
 struct ClientEnvironments {
-    private static let proxyNames = ["HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"].flatMap {
-        [$0, $0.lowercased()]
-    }
-    private static let groups = [proxyNames, ["SSL_CERT_FILE", "SSL_CERT_DIR"], ["GOPROXY"]]
+    /// The two spellings of each proxy variable.
+    private static let proxyGroups = ["HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"].map { [$0, $0.lowercased()] }
+    private static let proxyNames = proxyGroups.flatMap(\.self)
+    private static let groups = proxyGroups + [["SSL_CERT_FILE"], ["SSL_CERT_DIR"], ["GOPROXY"]]
 
     /// Those of the system's profiles.
     let profiles: [String: String]
@@ -18,7 +18,7 @@ struct ClientEnvironments {
 
     init(on machine: Machine) {
         self.machine = machine
-        profiles = ShellProfiles(on: machine).variables
+        profiles = ShellProfiles(on: machine, readsOnlyRootsFiles: true).variables
         caller = machine.records.route?.callerVariables ?? [:]
         guard machine.task == .configure, machine.root.isLive else { return }
         // sudo drops these variables, so a later run without them changes nothing. An empty value removes one.
@@ -57,13 +57,25 @@ struct ClientEnvironments {
         variables == shell && Self.hasProxy(caller) && !Self.hasProxy(profiles)
     }
 
+    /// Returns the profiles and CA files that would be part of the route if only root could change them.
+    func ignoredFiles(of clients: [[String: String]]) -> [String] {
+        let names = Self.groups.joined()
+        var paths = ShellProfiles(on: machine).exports.filter { names.contains($0.name) }.map(\.path)
+            .filter(machine.isOpenToUsers)
+        for variables in clients {
+            let files = try? machine.authorityFiles(
+                file: variables["SSL_CERT_FILE"], directories: variables["SSL_CERT_DIR"])
+            paths += files?.ignored ?? []
+        }
+        return Set(paths).sorted()
+    }
+
     /// Whether the node's service has an HTTPS proxy in its environment.
     var hasNodeProxy: Bool { Self.hasProxy(variables(ofService: "edgenode.service")) }
 
     private var shell: [String: String] {
-        let inherited =
-            Self.hasProxy(caller) ? profiles.filter { !Self.proxyNames.contains($0.key) } : profiles
-        return inherited.merging(caller) { $1 }
+        let replaced = Self.groups.filter { $0.contains { caller[$0] != nil } }.joined()
+        return profiles.filter { !replaced.contains($0.key) }.merging(caller) { $1 }
     }
 
     private static func hasProxy(_ variables: [String: String]) -> Bool {

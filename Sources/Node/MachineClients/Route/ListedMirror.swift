@@ -19,7 +19,11 @@ struct ListedMirror {
         return "\(scheme.rawValue)://\(host)/v2\(location.dropFirst(host.count))"
     }
 
-    static func host(of location: String) -> String { String(location.prefix { $0 != "/" }) }
+    /// Returns the host and port of a location or a URL.
+    static func host(of location: String) -> String {
+        let start = location.firstRange(of: "://")?.upperBound ?? location.startIndex
+        return String(location[start...].prefix { $0 != "/" })
+    }
 
     fileprivate var table: [String] {
         HostsEditor.table(for: url, capabilities: isSpecial ? ["pull"] : HostsEditor.mirrorCapabilities) + [

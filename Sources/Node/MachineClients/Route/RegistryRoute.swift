@@ -4,6 +4,15 @@ import Upstream
 
 /// The servers from which one client pulls a registry's images without edgenode.
 struct RegistryRoute: Equatable {
+    /// The form in which the records keep a route.
+    struct Record: Codable, Equatable, Sendable {
+        let registry: String
+        /// Nil for the registry's own server.
+        let servers: MachineRoute.Registry?
+        let authorityFiles: [String]
+        let limitation: String?
+    }
+
     let registry: RegistryHost
     private(set) var servers = MachineRoute.Registry()
     private(set) var authorityFiles: [String] = []
@@ -32,6 +41,20 @@ struct RegistryRoute: Equatable {
         if limitation == nil, !HostsFile.isPlain(server) {
             limitation = "its server for that registry has the key client, header or capabilities"
         }
+    }
+
+    init?(_ record: Record) {
+        guard let registry = try? RegistryHost(record.registry) else { return nil }
+        self.registry = registry
+        servers = record.servers ?? MachineRoute.Registry()
+        authorityFiles = record.authorityFiles
+        limitation = record.limitation
+    }
+
+    var record: Record {
+        Record(
+            registry: registry.text, servers: servers == MachineRoute.Registry() ? nil : servers,
+            authorityFiles: authorityFiles, limitation: limitation)
     }
 
     /// See `MachineRoute.Registry.sources`.

@@ -28,12 +28,15 @@ struct RouteDecision: Codable, Equatable {
     /// The `GOPROXY` that the node has taken.
     var moduleProxies: String?
     var proxyConflicts: [MachineClient: ProxyConflict] = [:]
+    /// The same for `HTTP_PROXY`, which applies to mirrors without TLS.
+    var plainProxyConflicts: [MachineClient: ProxyConflict] = [:]
     /// True on a machine that an earlier release has configured, whose clients stay as they are until `configure` runs.
     var keepsClients = false
 
     /// Returns why a client must pull a registry without the node. The text continues a sentence that begins with "because".
     func obstacle(for client: MachineClient, on route: RegistryRoute) -> String? {
         guard !keepsClients else { return nil }
+        if let reason = plainProxyObstacle(for: client, to: route.mirrorOrigins) { return reason }
         return sourceObstacle(on: route) ?? proxyObstacle(for: client, to: route.firstServer.origin)
     }
 
@@ -44,6 +47,7 @@ struct RouteDecision: Codable, Equatable {
                 "it keeps its own GOPROXY; to use the node, remove that setting (go env -u GOPROXY) and run this again"
         }
         guard !keepsClients else { return nil }
+        if let reason = plainProxyObstacle(for: .go, to: route.followed.map(\.origin)) { return reason }
         if let reason = sourceObstacle(on: route, first: first) { return reason }
         return hasPrivateModules ? nil : proxyObstacle(for: .go, to: first.origin)
     }
@@ -83,7 +87,10 @@ struct RouteDecision: Codable, Equatable {
                 + "the node's own settings choose \(Self.text(of: configured)); make the mirror the url of its "
                 + "[[registry.upstream]], or remove the client's mirror"
         }
-        return start + audienceText + (Self.setting(for: route).map(remedy) ?? "")
+        let rollouts =
+            node.audience == .machineAtSite
+            ? "; to get the images of rollouts, remove the client's mirror" : ""
+        return start + audienceText + rollouts + (Self.setting(for: route).map(remedy) ?? "")
     }
 
     /// Nil if a `[[registry.upstream]]` cannot have the mirror's path.
@@ -128,7 +135,7 @@ struct RouteDecision: Codable, Equatable {
         } else if isSame {
             guard route.hasUncheckedModules, !isAdopted else { return nil }
             return
-                "the node would look up the modules of its GONOSUMDB in the checksum database; add them to go.private"
+                "the node could look up modules in the checksum database that its GONOSUMDB or GOSUMDB keeps from there; add them to go.private, and let no profile compute these variables"
         }
         let start = "it keeps its own GOPROXY, \(first.url), and "
         guard node.audience != .machine, node.sources.modules == nil else {
@@ -145,6 +152,14 @@ struct RouteDecision: Codable, Equatable {
             !ProxyExceptions([conflict.exceptions]).contains(origin)
         else { return nil }
         return conflict.reason
+    }
+
+    /// Returns why the node cannot reach one of a client's servers without TLS as the client does.
+    func plainProxyObstacle(for client: MachineClient, to origins: [UpstreamOrigin]) -> String? {
+        guard let conflict = plainProxyConflicts[client] else { return nil }
+        let exceptions = ProxyExceptions([conflict.exceptions])
+        let isProxied = origins.contains { $0.scheme == .http && !$0.isLoopback && !exceptions.contains($0) }
+        return isProxied ? conflict.reason : nil
     }
 
     /// Why the node does not take a setting from its machine.

@@ -17,12 +17,18 @@ struct RoutePlan {
         /// The registries for which the client can use the node.
         var registries: [RegistryRoute] = []
         var modules: ModuleRoute?
+
+        /// Returns a proxy variable in either spelling.
+        fileprivate func value(of name: String) -> String? {
+            [name, name.lowercased()].compactMap { variables[$0] }.first { !$0.isEmpty }
+        }
     }
 
     /// The node's file. It is empty if the node takes nothing.
     private(set) var route = MachineRoute()
     private(set) var decision: RouteDecision
     private let clients: [Client]
+    private var proxiedMirrors: Set<UpstreamOrigin> = []
 
     /// - Parameters:
     ///   - clients: in the order in which their settings count.
@@ -32,6 +38,7 @@ struct RoutePlan {
         self.clients = clients
         decision = RouteDecision(node: node, hasPrivateModules: hasPrivateModules)
         chooseProxy()
+        notePlainProxies()
         guard node.audience.followsMachineRoute else { return }
         var seen: Set<RegistryHost> = []
         for registry in clients.flatMap(\.registries).map(\.registry) where seen.insert(registry).inserted {
@@ -43,7 +50,17 @@ struct RoutePlan {
             adoptAuthorities(of: registry, certificates)
         }
         adoptModuleProxies()
+        addModuleExceptions()
         route.authorities = Set(clients.flatMap(\.authorities)).sorted().joined()
+    }
+
+    /// Keeps the proxy and the common CAs of the node's present route, while a client's cannot be read.
+    mutating func keepProxy(of present: MachineRoute) {
+        guard decision.node.audience.followsMachineRoute else { return }
+        route.proxy = present.proxy
+        route.withoutProxy = present.withoutProxy
+        route.directMirrors = present.directMirrors
+        route.authorities = present.authorities
     }
 
     /// The clients that must pull a registry, or modules, without the node.
@@ -68,6 +85,7 @@ struct RoutePlan {
         guard decision.node.sources.registries[registry.text] == nil else { return }
         let usable = routes(to: registry).filter {
             $0.route.limitation == nil && decision.proxyConflicts[$0.client] == nil
+                && decision.plainProxyObstacle(for: $0.client, to: $0.route.mirrorOrigins) == nil
         }
         guard
             let chosen = usable.first(where: { $0.client == .docker })
@@ -106,7 +124,8 @@ struct RoutePlan {
     private mutating func adoptModuleProxies() {
         guard let modules = clients.lazy.compactMap(\.modules).first, !modules.proxies.isEmpty,
             modules.setting != ModuleRoute.standardProxy, modules.isPublic || !modules.hasLogin,
-            decision.proxyConflicts[.go] == nil
+            decision.proxyConflicts[.go] == nil,
+            decision.plainProxyObstacle(for: .go, to: modules.followed.map(\.origin)) == nil
         else { return }
         if decision.node.audience == .machineAtSite {
             if decision.obstacle(on: modules) == nil { route.moduleProxies = modules.setting }
@@ -125,7 +144,40 @@ struct RoutePlan {
         let variables = clients.first { $0.kind == kind }?.variables ?? [:]
         let proxies = SystemProxies(variables, exceptions: []).proxies
         let direct = mirrors.filter { mirror in !proxies.contains { $0.serves(mirror) } }
-        route.directMirrors = Set(route.directMirrors + direct.map(\.description)).sorted()
+        // A server that has both images and modules is reached as the first client reaches it.
+        proxiedMirrors.formUnion(Set(mirrors).subtracting(direct))
+        let added = direct.filter { !proxiedMirrors.contains($0) }.map(\.description)
+        route.directMirrors = Set(route.directMirrors + added).sorted()
+    }
+
+    /// The node's proxy has the first client's exceptions. Those of go apply only to the servers of modules.
+    private mutating func addModuleExceptions() {
+        guard let proxy = route.proxy?.proxy(), let go = clients.first(where: { $0.kind == .go }),
+            SavedProxy(ofClient: go.variables) != nil, decision.proxyConflicts[.go] == nil
+        else { return }
+        let list = decision.node.sources.modules?.joined(separator: ",") ?? route.moduleProxies
+        let servers = ModuleRoute(list ?? ModuleRoute.standardProxy).proxies.map(\.origin)
+        let database = UpstreamOrigin(scheme: .https, host: "sum.golang.org")
+        addDirect((servers + [database]).filter(proxy.serves), of: .go)
+    }
+
+    /// The node takes an `HTTP_PROXY` only together with an `HTTPS_PROXY`, and only the first.
+    private mutating func notePlainProxies() {
+        guard !decision.node.hasProxy, !decision.node.hasParent else { return }
+        let taken = route.proxy?.proxies().first { $0.schemes.contains(.http) }
+        for client in clients {
+            let proxies = SystemProxies(client.variables, exceptions: []).proxies
+            guard let own = proxies.first(where: { $0.schemes.contains(.http) }), own.origin != taken?.origin
+            else { continue }
+            let remedy =
+                decision.node.audience == .machine
+                ? "; give all clients that proxy as both HTTP_PROXY and HTTPS_PROXY"
+                : decision.remedy("upstream.proxy = \(StringLiteral.quoted(own.origin.description))")
+            decision.plainProxyConflicts[client.kind] = .init(
+                reason: "it reaches its mirror through the proxy \(own.origin), which the node does not use"
+                    + remedy,
+                exceptions: client.value(of: "NO_PROXY") ?? "")
+        }
     }
 
     /// A client without a proxy conflicts with none, because a proxy changes no content.
@@ -134,10 +186,7 @@ struct RoutePlan {
         guard !node.hasProxy else { return }
         var bound: [MachineClient] = []
         for client in clients {
-            func value(_ name: String) -> String? {
-                [name, name.lowercased()].compactMap { client.variables[$0] }.first { !$0.isEmpty }
-            }
-            guard value("HTTPS_PROXY") != nil else { continue }
+            guard client.value(of: "HTTPS_PROXY") != nil else { continue }
             let proxy = SavedProxy(ofClient: client.variables)
             // A client node needs a proxy only while its site is down, which is not worth a password.
             if node.audience == .machineAtSite, proxy?.hasLogin == true { continue }
@@ -148,7 +197,7 @@ struct RoutePlan {
                 if !client.isProxyTransient { bound.append(client.kind) }
             } else if !node.hasParent {
                 decision.proxyConflicts[client.kind] = .init(
-                    reason: conflict(with: proxy), exceptions: value("NO_PROXY") ?? "")
+                    reason: conflict(with: proxy), exceptions: client.value(of: "NO_PROXY") ?? "")
             }
         }
         // The node goes around the proxy only for the clients whose lasting settings would let them do the same.

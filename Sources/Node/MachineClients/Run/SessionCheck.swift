@@ -41,7 +41,8 @@ struct SessionCheck {
         let overrides = VariableOverrides(on: machine)
         let system = ShellProfiles(on: machine)
         let caller = ProcessInfo.processInfo.environment
-        proxyVariables = system.variables.merging(caller) { $1 }.filter { Self.proxyNames.contains($0.key) }
+        let roots = ShellProfiles(on: machine, readsOnlyRootsFiles: true)
+        proxyVariables = roots.variables.merging(caller) { $1 }.filter { Self.proxyNames.contains($0.key) }
         let shared = Self.settings(in: system)
         add(overrides.gaps(in: shared), on: machine)
 

@@ -37,6 +37,11 @@ package struct CachedSources: Codable, Equatable, Sendable {
     /// failed call is repeated at the next start or reload.
     package static func follow(_ configuration: NodeConfiguration, in store: ChunkStore, logger: Logger) async
     {
+        guard !configuration.isMachineRouteUnknown else {
+            return logger.warning(
+                "cannot read the machine's route, so only cached content is served; run: sudo edgenode clients configure",
+                metadata: ["file": "\(MachineRoute.path(in: configuration.node.dataDirectory))"])
+        }
         let file = StateFile(path(in: configuration.node.dataDirectory))
         let next = CachedSources(configuration)
         do {
@@ -70,9 +75,10 @@ package struct CachedSources: Codable, Equatable, Sendable {
 }
 
 extension NodeConfiguration {
-    /// Whether the node has taken a module proxy from its machine that is not one of the well-known public ones.
+    /// Whether the node has, or may have, taken a module proxy from its machine that is not one of the well-known public ones.
     package var followsCompanyModuleProxy: Bool {
-        machineModuleProxies?.upstreams.contains {
+        if isMachineRouteUnknown { return machineModuleProxies != nil }
+        return machineModuleProxies?.upstreams.contains {
             !ModuleUpstreams.publicHosts.contains($0.base.origin.host)
         }
             ?? false
