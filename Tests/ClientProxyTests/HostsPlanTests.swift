@@ -132,12 +132,91 @@ private struct Machine {
         var machine = Machine.idle()
         machine.server = .silent
         machine.isReportingOutage = true
+        machine.run(for: 11.6)
+        #expect(machine.entries == [own: old, ghcr: placeholder, quay: placeholder])
+    }
+
+    @Test func withPodmanPlaceholdersExistOnlyAfterAPull() {
+        var machine = Machine.idle()
+        machine.plan.hasPodman = true
+        machine.server = .silent
+        machine.isReportingOutage = true
         machine.run(for: 1.1)
         #expect(machine.entries == [own: old])
         machine.run(for: 10.5)
+        #expect(machine.entries == [own: old])
+        machine.pull()
         #expect(machine.entries == [own: old, ghcr: placeholder, quay: placeholder])
+        machine.run(for: 31)
+        #expect(machine.entries == [own: old])
+    }
+
+    @Test(arguments: [false, true])
+    func aLongOutageLeavesAnIdleMachineQuietUntilAPull(isIntermittent: Bool) {
+        var machine = Machine.idle()
+        machine.server = .silent
+        for hour in 0..<72 {
+            if hour == 48 { machine.lookups = 0 }
+            machine.isReportingOutage = true
+            machine.run(for: 60, step: .seconds(5))
+            machine.isReportingOutage = !isIntermittent
+            machine.run(for: 3540, step: .seconds(5))
+            #expect(machine.entries.isEmpty)
+        }
+        #expect(machine.lookups <= 12)
+        machine.isReportingOutage = true
+        machine.run(for: 15)
+        machine.pull()
+        #expect(machine.entries == [own: old, ghcr: placeholder, quay: placeholder])
+        machine.server = Machine.Server()
+        machine.run(for: 2.5)
+        #expect(machine.entries.isEmpty)
+    }
+
+    @Test func anAPIClientHasItsEntriesForTheWholeOutage() {
+        var machine = Machine.idle()
+        machine.plan.noteUse(of: ghcr, at: machine.now)
         machine.run(for: 3600, step: .seconds(1))
-        #expect(machine.entries.count == 3)
+        machine.server = .silent
+        machine.isReportingOutage = true
+        machine.run(for: 3600, step: .seconds(1))
+        #expect(machine.entries == [own: old, ghcr: old, quay: placeholder])
+        machine.run(for: 86400, step: .seconds(5))
+        #expect(machine.entries.isEmpty)
+    }
+
+    @Test func aMissingNameGetsAPlaceholderOnlyWhileTheDNSIsSilent() {
+        var machine = Machine()
+        machine.server.answer = .addresses([])
+        machine.run(for: 1)
+        machine.pull()
+        #expect(machine.entries.isEmpty)
+        let hadEntries = machine.run(for: 3)
+        #expect(!hadEntries)
+        machine.server = .silent
+        machine.pull()
+        machine.run(for: 1.1)
+        #expect(machine.entries == [own: placeholder])
+    }
+
+    enum Sign: CaseIterable { case none, rollout, outage, failedLookup, boot }
+
+    @Test(arguments: Sign.allCases)
+    func aDockerWithoutProxyGetsUnconfirmedEntriesOnlyForAReason(sign: Sign) {
+        var machine = sign == .boot ? Machine(saved: [own: old]) : Machine.idle()
+        machine.plan.configure(
+            expected: [own], others: [ghcr, quay], immediate: sign == .rollout ? [own] : [])
+        if sign == .outage { machine.plan.reportOutage(at: machine.now) }
+        if sign == .failedLookup {
+            machine.server.answer = .failed
+            machine.pull()
+            machine.run(for: 3)
+        }
+        machine.pull()
+        #expect(machine.entries == (sign == .none ? [:] : [own: old]))
+        machine.server = .silent
+        machine.run(for: 1.1)
+        #expect(machine.entries == [own: old])
     }
 
     @Test func aReportedOutageWithWorkingDNSCostsFewLookups() {

@@ -1,5 +1,6 @@
 """The registries' entries in /etc/hosts (docs/reference/client-nodes.md)."""
 
+import json
 import os
 import re
 import unittest
@@ -57,6 +58,11 @@ class Office(unittest.TestCase):
     def pull(self, machine: Machine, registry: str) -> None:
         machine.run(f"timeout 28 docker pull -q {registry}/{IMAGE} && docker rmi {registry}/{IMAGE}")
 
+    def pull_through_the_api(self, machine: Machine, registry: str) -> None:
+        url = f"http://docker/images/create?fromImage={registry}/{IMAGE}"
+        self.assertIn("Downloaded newer image", machine.run(f"curl -fsS -m 28 -X POST --unix-socket /run/docker.sock '{url}'"))
+        machine.run(f"docker rmi {registry}/{IMAGE}")
+
     def entries(self, machine: Machine, path: str = "/etc/hosts") -> dict[str, str]:
         """Leaves out docker.io, whose entry stays."""
         lines = re.findall(rf"(?m)^(\S+) (\S+) {MARK}$", machine.run(f"cat {path}"))
@@ -111,12 +117,14 @@ class Site(Office):
         node, till = self.machine("oslo"), self.machine("till")
         node.run("edgenode cluster init --start")
         token = node.run("edgenode cluster invite --client 2>/dev/null").split()[-1]
+        till.run("rm /usr/bin/podman")
         till.run(f"echo 'options timeout:2 attempts:1' >>/etc/resolv.conf && systemctl start docker && echo {token} | edgenode join -")
         node.run(f"edgenode warm {UNUSED}/{IMAGE}")
         self.lan.cut_link()
         node.run(f"curl -s -m 1 http://127.0.0.1:4890/v2/{UNUSED}/other/manifests/1", check=False)
         wait_until(lambda: UNUSED in self.entries(till), "the till covers a registry that it has never used")
         till.run(f"{PATIENT} && systemctl restart docker")
+        self.pull_through_the_api(till, UNUSED)
         self.pull(till, UNUSED)
 
 
@@ -165,3 +173,6 @@ class Files(unittest.TestCase):
                 pc.run(f"cat >{program}", f"#!/bin/sh\necho Docker version {version}, build 1\n")
             pc.run("edgenode clients configure")
             self.assertEqual(pc.run("systemctl is-enabled edgenode-hosts", check=False).strip(), state, version)
+            # This docker connects by itself, and the machine follows no rollout.
+            settings = json.loads(pc.run("cat /etc/edgenode/proxy/settings.json"))
+            self.assertEqual(settings.get("immediateHosts"), [] if state == "enabled" else None, version)

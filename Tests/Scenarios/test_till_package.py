@@ -27,6 +27,8 @@ find /etc/{docker,containerd,containers,systemd/system,hosts,ssl/certs} /usr/loc
     /usr/lib/edgenode /run/edgenode-{client,proxy.nodes} /run/systemd/system -type f -exec md5sum {} + \\
     -o \\( -type l -o -path '*edgenode*' \\) -print 2>/dev/null | sort || true
 """
+# A machine with podman has entries for unused registries only after a pull, which a runner announces like this.
+HOSTS_AT_A_PULL = "cat /run/edgenode-hosts/pull /etc/hosts"
 PULLS = {
     "docker": "docker rmi -f {0} >/dev/null 2>&1; docker pull -q {0}",
     "podman": "podman --storage-driver vfs pull -q {0}",
@@ -204,7 +206,7 @@ class DeadDNS(Shop):
 
         till.run(f"echo 192.0.2.7 {REGISTRY} >>/etc/hosts")
         with self.dead_link():
-            wait_until(lambda: "quay.io" in till.run("cat /etc/hosts"), "the till notices the outage")
+            wait_until(lambda: "quay.io" in till.run(HOSTS_AT_A_PULL), "the till notices the outage")
             self.assertEqual(self.hosts_entry(), ["192.0.2.7"])
         till.run("systemctl mask --now edgenode-hosts && edgenode clients configure")
         self.assertNotIn("edgenode", till.run("cat /etc/hosts"))
@@ -221,7 +223,7 @@ class DeadDNS(Shop):
             self.assert_quick(f"{resolver}, after a restart")
             self.office.run(f"ip address add {new_address}/24 dev eth0")
             self.set_registry_address(new_address)
-            wait_until(lambda: "quay.io" in till.run("cat /etc/hosts"), "the built-in registries get entries")
+            wait_until(lambda: "quay.io" in till.run(HOSTS_AT_A_PULL), "the built-in registries get entries")
 
         start = time.monotonic()
         wait_until(lambda: not self.hosts_entry() and "quay.io" not in till.run("cat /etc/hosts"), "the entries go")

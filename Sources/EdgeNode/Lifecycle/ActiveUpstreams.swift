@@ -22,6 +22,29 @@ struct ActiveUpstreams: Sendable {
     /// Returns the pushes that are queued for upstream registries.
     let pushes: @Sendable () -> [String: NodeStatus.Registry.Pushes]
     let checks: @Sendable () -> [NodeStatus.Check]
+    let metrics: UpstreamMetricsFamily
+    let recentFailures = RecentFailures()
+
+    /// Returns whether the link to a parent is down now, or connections to an upstream have just failed.
+    /// - Parameter parentOutages: as for `states`.
+    func hasOutage(parentOutages: [String: String?], cluster: ClusterRuntime?) -> Bool {
+        let all = ofModules + ofRegistries + parents
+        let failing = pool.health.filter { health in
+            let errors = metrics[health.upstream].errors
+            var count = errors.value(.connect) + errors.value(.timeout)
+            // A failed probe is no error, and an open circuit breaker turns requests away without a connection.
+            if all.contains(where: { $0.name == health.upstream && pool.refusesConnections($0) }) {
+                count += 1 + errors.value(.refused)
+            }
+            return recentFailures.update(count: count, of: health.upstream, at: .now) && health.state != .up
+        }
+        if case .unreachable? = siteNodes?.selection.value.status { return true }
+        let lacksParent = parents.contains { parent in
+            parent.base.origin == .cluster
+                ? Self.outage(of: cluster) != nil : parentOutages[parent.name, default: nil] != nil
+        }
+        return lacksParent || !failing.isEmpty
+    }
 
     /// Returns the states of all parents and module upstreams, and of the registries and Git servers that have been
     /// contacted.

@@ -100,7 +100,7 @@ struct FleetComponents: Sendable {
         }
         environment.hasUnreachableUpstream = {
             [upstreams = serving.upstreams, cluster = parts.persistent.cluster] in
-            upstreams.states(parentOutages: $0, cluster: cluster).contains { !$0.isHealthy }
+            upstreams.hasOutage(parentOutages: $0, cluster: cluster)
         }
         return environment
     }

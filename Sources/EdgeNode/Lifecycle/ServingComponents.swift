@@ -229,7 +229,7 @@ struct ServingComponents: Sendable {
             pushes: { [responder = registry.responder] in responder.pushes },
             checks: { [policy = persistent.contentPolicy, bucket = persistent.hosting.content.bucket] in
                 accessControls.checks + policy.checks(configuration) + (bucket?.checks ?? [])
-            })
+            }, metrics: persistent.metrics.upstreams)
         names = NamesResponder(
             table: try configuration.nameTable(logins: Set(secrets.registries.keys)),
             inherited: configuration.inherited, access: accessControls.access, learner: persistent.names)

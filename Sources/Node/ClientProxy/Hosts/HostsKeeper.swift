@@ -19,6 +19,7 @@ package struct HostsKeeper {
     private static let copyDelay = Duration.seconds(1)
     /// Limits the work that a local user can cause with signals, in microseconds.
     private static let signalPause: UInt32 = 50_000
+    private static let podmanPaths = ["/usr/bin/podman", "/usr/local/bin/podman"]
     /// Whether the entries have been removed for good. It also serializes the changes of the file.
     private static let isStopped = Mutex(false)
 
@@ -111,19 +112,20 @@ package struct HostsKeeper {
             file.registries.formUnion((settings?.hostNames ?? []) + plan.addresses.keys)
             HostsSignals.prepare(registries: file.registries)
         }
+        plan.hasPodman = Self.podmanPaths.contains { access($0, F_OK) == 0 }
         // `publish` reports a file that cannot be read.
         let users = (try? file.read())?.otherNames ?? []
         plan.configure(
             expected: (settings?.offlineHosts ?? []).filter { !users.contains($0) },
-            others: (settings?.outageHosts ?? []).filter { !users.contains($0) })
+            others: (settings?.outageHosts ?? []).filter { !users.contains($0) },
+            immediate: settings?.immediateHosts)
     }
 
     private mutating func take(_ event: Event) {
         switch event {
         case .command(let command):
             commands.append(command.process)
-            for host in command.hosts { plan.noteUse(of: host, at: .now) }
-            plan.startPull(at: .now)
+            plan.startPull(from: command.hosts, at: .now)
         case .answer(let answer, let lookup, let time):
             plan.record(answer, to: lookup, at: time)
         case .signals(let names):

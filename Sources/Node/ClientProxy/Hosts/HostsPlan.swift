@@ -32,7 +32,11 @@ struct HostsPlan {
         var settled: Instant?
         /// The number of failed lookups since the last answer.
         var failures = 0
-        /// Whether a pull has started since the last response.
+        /// Whether the last lookup has timed out, and no other has followed it for lack of demand.
+        var wasSilent = false
+        /// Whether the latest pull has given the name an entry without waiting for a lookup.
+        var isCovered = false
+        /// Whether such a pull has started since the last response.
         var isUnconfirmed = false
 
         func isOverdue(at now: Instant) -> Bool {
@@ -42,6 +46,7 @@ struct HostsPlan {
         mutating func settle(at now: Instant) {
             waitingSince = nil
             hasTimedOut = false
+            wasSilent = false
             isUnconfirmed = false
             settled = now
         }
@@ -64,31 +69,46 @@ struct HostsPlan {
     static let holdTime = Duration.seconds(2)
     /// The time between two attempts to reach a silent DNS.
     static let probeInterval = Duration.seconds(3)
-    /// The entries and the probes end this long after the last pull or report of an outage.
+    /// The entries and the probes end this long after the last pull or the start of an outage.
     static let demandTime = Duration.seconds(600)
+    /// With podman, placeholders end this long after the last pull, because a container keeps those of its start.
+    static let placeholderTime = Duration.seconds(30)
+    /// A program that has pulled through docker's API is expected back for this long. Watchtower pulls once a day.
+    static let apiClientTime = Duration.seconds(25 * 3600)
     /// An idle machine makes one lookup in this time, however many names it has.
     static let idleInterval = Duration.seconds(12 * 3600)
     private static let useInterval = Duration.seconds(10)
     private static let firstRetry = Duration.seconds(5)
     private static let slowRetry = Duration.seconds(300)
-    /// A report after a longer pause is that of a new outage.
+    /// An outage counts as current for this long after a report.
     private static let reportTime = Duration.seconds(10)
     /// Each lookup blocks a thread.
     private static let lookupLimit = 256
 
+    var hasPodman = false
     /// The last answers for the names that are expected or have been used. They outlast a reboot.
     private(set) var addresses: [String: [String]]
     private var names: [String: Name] = [:]
     private var runningLookups = 0
+    private var immediateNames: [String]?
+    private var hasHadAnswer = false
     private var lastDemand: Instant
+    /// The latest call of `startPull`.
+    private var lastCommand: Instant
+    /// The latest call of `startPull` or `noteUse`.
+    private var lastPull: Instant
+    /// The latest use of a registry that no command explains.
+    private var lastAPIPull: Instant?
     private var lastProbe: Instant?
     private var pullStart: Instant?
     private var outage: (start: Instant, lastReport: Instant, nextCheck: Instant)?
 
-    /// A start counts as demand, because containers start with the machine.
+    /// A start counts as a pull, because containers start with the machine.
     init(addresses: [String: [String]], at now: Instant) {
         self.addresses = addresses
         lastDemand = now
+        lastCommand = now
+        lastPull = now
     }
 
     // MARK: events
@@ -96,7 +116,9 @@ struct HostsPlan {
     /// - Parameters:
     ///   - expected: the names to look up before their first use.
     ///   - others: the other registries of the node.
-    mutating func configure(expected: [String], others: [String]) {
+    ///   - immediate: the names that a pull gives an entry without any sign of an outage, or nil for all watched ones.
+    mutating func configure(expected: [String], others: [String], immediate: [String]? = nil) {
+        immediateNames = immediate
         let previous = names
         names = [:]
         for name in expected + others {
@@ -107,21 +129,32 @@ struct HostsPlan {
     }
 
     /// A command has started that will resolve a registry's name before any lookup can finish.
-    mutating func startPull(at now: Instant) {
+    /// - Parameter hosts: the registries that the command names.
+    mutating func startPull(from hosts: [String] = [], at now: Instant) {
+        lastCommand = now
+        for host in hosts { noteUse(of: host, at: now) }
         lastDemand = now
+        lastPull = now
         pullStart = now
-        for name in watchedNames {
-            names[name]?.isUnconfirmed = true
+        let hasOutage = isReported(at: now)
+        for (name, state) in names where isWatched(name) || state.wasSilent && hasOutage {
+            let isImmediate = immediateNames?.contains(name) ?? true
+            let isDoubtful = hasOutage || state.failures > 0 || !hasHadAnswer
+            let isCovered = hasAddress(name) ? isImmediate || isDoubtful : state.wasSilent && hasOutage
+            names[name]?.isCovered = isCovered
+            names[name]?.isUnconfirmed = isCovered || state.isUnconfirmed
             names[name]?.isDue = true
         }
     }
 
     mutating func endPull() { pullStart = nil }
 
-    /// A docker command has named a registry, or dockerd has connected to it through its proxy.
+    /// dockerd has connected to a registry through its proxy.
     mutating func noteUse(of name: String, at now: Instant) {
         guard let state = names[name] else { return }
         lastDemand = now
+        lastPull = now
+        if now >= lastCommand + Self.demandTime { lastAPIPull = now }
         names[name]?.isUsed = true
         let isRecent = state.asked.map { now < $0 + Self.useInterval } ?? false
         let lacksAnswer = addresses[name] == nil && !state.isUsed
@@ -130,8 +163,10 @@ struct HostsPlan {
 
     /// The node or its site cannot reach an upstream, which it reports every few seconds.
     mutating func reportOutage(at now: Instant) {
-        lastDemand = now
-        var current = (isReported(at: now) ? outage : nil) ?? (start: now, lastReport: now, nextCheck: now)
+        let continued = continuesOutage(at: now) ? outage : nil
+        // An API client gives no notice of its pulls, so its entries must exist for the whole outage.
+        if continued == nil || hasAPIClient(at: now) { lastDemand = now }
+        var current = continued ?? (start: now, lastReport: now, nextCheck: now)
         current.lastReport = now
         if now >= current.nextCheck {
             // The DNS may answer for the whole outage, so the intervals double.
@@ -146,7 +181,8 @@ struct HostsPlan {
     mutating func record(_ answer: Answer, to lookup: Lookup, at now: Instant) {
         runningLookups -= 1
         guard var state = names[lookup.name], lookup.start >= state.settled ?? lookup.start else { return }
-        if answer == .failed, now >= lookup.start + Self.responseTimeout, hasDemand(at: now) {
+        let isTimeout = answer == .failed && now >= lookup.start + Self.responseTimeout
+        if isTimeout, hasDemand(at: now) {
             // The DNS may have returned since the lookup's last packet.
             state.isDue = state.isDue || !state.hasTimedOut
             state.hasTimedOut = true
@@ -154,8 +190,11 @@ struct HostsPlan {
             return
         }
         let hasOvertaken = state.waitingSince.map { lookup.start >= $0 + Self.probeInterval } ?? false
-        if state.hasTimedOut || hasOvertaken && answer != .failed { endSilence(at: now) }
+        let wasSilent = state.hasTimedOut || state.wasSilent
+        if wasSilent && !isTimeout || hasOvertaken && answer != .failed { endSilence(at: now) }
+        if answer != .failed { hasHadAnswer = true }
         state.settle(at: now)
+        state.wasSilent = isTimeout
         state.isDue = false
         state.failures = answer == .failed ? state.failures + 1 : 0
         names[lookup.name] = state
@@ -171,7 +210,10 @@ struct HostsPlan {
     /// Returns the lookups to start now. Pass each result to `record`.
     mutating func takeLookups(at now: Instant) -> [Lookup] {
         if !hasDemand(at: now) {
-            for (name, state) in names where state.hasTimedOut { names[name]?.giveUp(at: now) }
+            for (name, state) in names where state.hasTimedOut {
+                names[name]?.giveUp(at: now)
+                names[name]?.wasSilent = true
+            }
         }
         let silence = startOfSilence(at: now)
         let probed = takeProbes(at: now)
@@ -195,15 +237,19 @@ struct HostsPlan {
     /// Returns the addresses that belong in the file, by name.
     func entries(at now: Instant) -> [String: [String]] {
         var entries: [String: [String]] = [:]
+        let needsPlaceholders = !hasPodman || now < lastPull + Self.placeholderTime
         for (name, state) in names {
             let known = addresses[name]
             let isSilent = state.isOverdue(at: now) && hasDemand(at: now)
-            let isHeld = isHolding(at: now) && state.failures == 0
+            let isHeld = isHolding(at: now) && state.isCovered && state.failures == 0
             if let known, !known.isEmpty {
                 let stays = name == Self.dockerHub
                 if stays || isSilent || state.isUnconfirmed || isHeld { entries[name] = known }
-            } else if state.hasTimedOut || known != nil && (isSilent || state.isUnconfirmed) {
-                entries[name] = [Self.placeholder]
+            } else if needsPlaceholders {
+                let isStillSilent = state.wasSilent && state.isUnconfirmed
+                if state.hasTimedOut || isStillSilent || known != nil && isSilent {
+                    entries[name] = [Self.placeholder]
+                }
             }
         }
         return entries
@@ -212,7 +258,7 @@ struct HostsPlan {
     /// Whether the DNS may be about to contradict an entry.
     func awaitsConfirmation(at now: Instant) -> Bool {
         names.contains { name, state in
-            let hasEntry = name != Self.dockerHub && addresses[name] != nil
+            let hasEntry = hasAddress(name) ? name != Self.dockerHub : state.wasSilent
             return hasEntry && state.isUnconfirmed && !state.isOverdue(at: now)
         }
     }
@@ -234,6 +280,19 @@ struct HostsPlan {
     }
 
     private func hasDemand(at now: Instant) -> Bool { now < lastDemand + Self.demandTime }
+
+    private func hasAddress(_ name: String) -> Bool { addresses[name]?.isEmpty == false }
+
+    private func hasAPIClient(at now: Instant) -> Bool {
+        lastAPIPull.map { now < $0 + Self.apiClientTime } ?? false
+    }
+
+    /// On an idle machine, failures that keep recurring are one outage.
+    private func continuesOutage(at now: Instant) -> Bool {
+        guard let outage else { return false }
+        let isIdle = lastPull <= outage.lastReport && !hasAPIClient(at: now)
+        return isReported(at: now) || isIdle && now < outage.lastReport + Self.idleInterval
+    }
 
     private func isReported(at now: Instant) -> Bool {
         outage.map { now < $0.lastReport + Self.reportTime } ?? false
@@ -276,6 +335,7 @@ struct HostsPlan {
 
     /// The DNS has returned, so the other silent names lose their entries and are looked up again.
     private mutating func endSilence(at now: Instant) {
+        for name in names.keys { names[name]?.wasSilent = false }
         for (name, state) in names where state.isOverdue(at: now) {
             names[name]?.giveUp(at: now)
             names[name]?.isDue = true

@@ -22,10 +22,12 @@ package struct ProxySettings: Codable, Equatable, Sendable {
     package var restart: Restart?
     /// The networks among dockerd's insecure registries.
     package var insecureNetworks: [String] = []
-    /// The host names that docker must resolve at once, even if nobody has noticed that the DNS is silent.
+    /// The host names that are looked up before docker has used them.
     package var offlineHosts: [String] = []
     /// The host names of the other registries, which get an entry in /etc/hosts after a first use or in a known outage.
     package var outageHosts: [String]?
+    /// The host names that a docker command gives an entry without any sign of an outage, or nil for all known ones.
+    package var immediateHosts: [String]?
     /// dockerd's `data-root`, unless it is the default.
     package var dockerRoot: String?
     /// Nil unless the site has private modules.

@@ -30,6 +30,8 @@ struct HostsServiceSetup {
         let others = Set(Self.hostNames(of: registries.filter(builtIn.contains))).subtracting(expected)
         settings.offlineHosts = expected.sorted()
         settings.outageHosts = others.isEmpty ? nil : others.sorted()
+        // Without the proxy, dockerd itself connects to the address of an entry, which may be outdated.
+        if docker.usesHostsFiles { settings.immediateHosts = Set(Self.hostNames(of: inRollouts)).sorted() }
         let root = docker.value(of: "--data-root") ?? docker.settings?.string(at: ["data-root"])
         settings.dockerRoot = root == ProxySettings.defaultDockerRoot ? nil : root
     }
