@@ -464,6 +464,17 @@ class Laptop(OneMachine):
         self.assertTrue(self.is_cached("library/home"))
         self.assertNotIn(f"{HUB}:443", proxy.targets)
 
+    def test_a_file_that_is_replaced_beside_a_missing_watched_one_is_noticed(self) -> None:
+        pc = self.pc
+        pc.run("rm -rf /etc/docker /etc/containers/registries.d; echo https_proxy=a.test:1 >/etc/environment")
+        pc.run("cat >/etc/containers/registries.conf", '[[registry]]\nlocation = "docker.io"\n[[registry.mirror]]\nlocation = "a.test"\n')
+        self.internet.down = True
+        self.configure()
+        for path, shown in ("/etc/containers/registries.conf", "docker.io: https://b.test"), ("/etc/environment", "https_proxy=http://b.test"):
+            wait_until(lambda: pc.run("systemctl show --value -p SubState edgenode-clients.path") == "waiting\n", "no update runs")
+            pc.run(f"sed -i s/a.test/b.test/ {path}")
+            wait_until(lambda shown=shown: shown in pc.run("edgenode config show"), f"the route follows {path}")  # type: ignore[misc]
+
     def test_a_proxy_of_one_shell_is_bypassed_where_it_does_not_exist(self) -> None:
         self.assertIn("route: https_proxy=http://proxy.office.test:3128", self.configure(before="https_proxy=proxy.office.test:3128"))
         self.pc.run("edgenode clients update")

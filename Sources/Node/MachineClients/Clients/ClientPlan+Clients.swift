@@ -13,6 +13,7 @@ extension ClientPlan {
                 refuse(client, "\(error)")
             }
         }
+        WatcherSetup(machine: machine).add(to: &self)
         users.add(to: &self)
         refusals += UnsupportedClients.problems(on: machine, rootlessDockerUser: users.rootlessDockerUser)
     }

@@ -9,7 +9,6 @@ struct ProxySetup {
     static let socket = "edgenode-proxy.socket"
     static let service = "edgenode-proxy.service"
     static let watcher = "edgenode-clients.path"
-    private static let watcherDropIn = "/etc/systemd/system/\(watcher).d/paths.conf"
 
     let machine: Machine
     let moduleFallback: ModuleFallback?
@@ -35,7 +34,6 @@ struct ProxySetup {
         // This file comes after the certificates, so that no registry is tunneled before dockerd trusts the node for it.
         let text = String(decoding: (try? JSONCoding.encode(settings)) ?? [], as: UTF8.self)
         plan.edit(ProxySettings.path, .whole(text + "\n"), for: owner)
-        plan.edit(Self.watcherDropIn, .whole(watchedPaths(hasRoute: !plan.route.isEmpty)), for: owner)
         addUnits(to: &plan)
         HostsServiceSetup(machine: machine).addCommands(for: settings, to: &plan)
     }
@@ -76,45 +74,12 @@ struct ProxySetup {
             })
     }
 
-    /// The node and each `hosts.toml` must learn at once of a CA that the user adds. systemd does not watch subdirectories.
-    private func watchedPaths(hasRoute: Bool) -> String {
-        var directories: [String] = []
-        if machine.clients.contains(.containerd) { directories.append(MachineClient.containerdHosts) }
-        if machine.docker != nil || !directories.isEmpty { directories.append(MachineClient.dockerHosts) }
-        let paths =
-            ["\(machine.dataDirectory)/\(SetupFacts.fileName)"] + routeFiles(hasRoute: hasRoute)
-            + directories.flatMap { directory in machine.facts.registries.map { "\(directory)/\($0)" } }
-        let lines = paths.map { "PathChanged=\($0.replacing("%", with: "%%"))\n" }
-        return "# Written by `edgenode clients configure`.\n[Path]\n" + lines.joined()
-    }
-
-    /// The files that decide the machine's route, besides those of the package's unit, and the route's own file.
-    private func routeFiles(hasRoute: Bool) -> [String] {
-        guard machine.records.route != nil else { return [] }
-        // For a missing file, systemd watches the directory, and renews all watches when any file is created there. It
-        // would then lose the change of `setup.json`, which follows the creation of its temporary file.
-        var paths = hasRoute ? [MachineRoute.path(in: machine.dataDirectory)] : []
-        paths += ["/etc/environment", "/etc/profile.d"]
-        if machine.clients.contains(.containerd) { paths.append(MachineClient.containerdConfig) }
-        if machine.clients.contains(.buildkit) { paths.append(MachineClient.buildKitConfig) }
-        paths += machine.clients.filter { $0 == .k3s || $0 == .rke2 }.map(\.rancherRegistries)
-        // A daemon takes a new proxy when it restarts. The drop-in of docker's proxy starts the update itself.
-        if machine.docker?.usesHostsFiles == true { paths.append(DockerDaemon.pidFile) }
-        if machine.docker == nil, machine.clients.contains(.containerd) {
-            paths.append(MachineClient.containerdSocket)
-        }
-        if machine.clients.contains(.go), let home = machine.rootAccount?.home {
-            paths.append(home + Machine.goSettingsPath)
-        }
-        return paths
-    }
-
     private func addUnits(to plan: inout ClientPlan) {
         if !isInUse(Self.socket) {
             plan.commands.append(
                 PlannedCommand("enable \(Self.socket)", .beforeFiles, perform: Self.startSocket))
         }
-        let unitFiles = [DockerProxySetup.dropIn, Self.watcherDropIn]
+        let unitFiles = [DockerProxySetup.dropIn, WatcherSetup.dropIn]
         plan.commands.append(
             PlannedCommand("reload systemd's units", .afterFiles, ifChanged: unitFiles) { machine in
                 try machine.systemctl("daemon-reload")
