@@ -2,10 +2,11 @@
 
 import json
 import re
+import threading
 from pathlib import Path
 
 from client_nodes import ClientNodeScenario, problems
-from harness import PROGRAM, ROOT, Scenario, token, token_table, wait_until
+from harness import PROGRAM, ROOT, Node, Scenario, token, token_table, wait_until
 from internet import HUB, PROXY, Internet
 from machines import Machine
 from networks import Network
@@ -14,7 +15,7 @@ from requirements import V060, needs_root, needs_tools, needs_v060
 from test_client_table import NEW_DOCKER, NEW_DOCKER_SETTINGS
 from test_till_package import START_CONTAINER
 from token_registry import ProxyTo
-from upstreams import Image, Registry, error
+from upstreams import Image, ModuleProxy, Registry, digest_of, error
 from wan import inside
 
 GO = (ROOT / ".cache/go/1.27.3").resolve()
@@ -149,6 +150,20 @@ class Bypasses(OneMachine):
         pc.run("docker pull d:1 && docker pull e:1")
         self.assertIn("docker gets there directly", wait_until(lambda: self.problems().get(BYPASS), "the mirror's fallback is noticed"))
 
+    def test_a_node_that_gets_no_layers_is_a_problem(self) -> None:
+        image = self.internet.add_image("a:1", layer_count=1)
+        self.configure()
+        self.internet.hook = lambda request: error(500, "UNKNOWN") if "/blobs/" in request.path else None
+        pull = f"curl -s -o /dev/null 'http://127.0.0.1:4890/v2/library/a/blobs/{digest_of(image.layers[0])}?ns=docker.io'"
+
+        def problem_after_pull() -> str | None:
+            self.pc.run(pull)
+            return self.problems().get(BYPASS)
+
+        self.assertRegex(wait_until(problem_after_pull, "the node has the problem"), "pulls of docker.io go past the node.*500")
+        self.internet.hook = lambda _: None
+        wait_until(lambda: not problem_after_pull(), "the problem ends")
+
     def test_an_outage_is_no_problem(self) -> None:
         self.configure()
         self.firewall("add", is_for_node=False)
@@ -165,6 +180,7 @@ class Sessions(OneMachine):
         harmless = "export http_proxy=http://127.0.0.1:9 GOFLAGS=-mod=mod GOPRIVATE=corp.example CONTAINERS_REGISTRIES_CONF=/etc/own.conf"
         pc.run("touch /etc/own.conf; cat >/etc/profile.d/harmless.sh", harmless)
         pc.run("cat >>/home/ann/.bashrc", "touch /tmp/has-run\nexport GOPROXY='http://localhost:4898,direct'\noff() { export GOPROXY=direct; }\n")
+        pc.run("systemd-run --unit web --setenv XDG_CONFIG_HOME=/var/lib/web sleep 600")
         self.assertRegex(self.configure(), "(?s)checked: podman pulls.*checked: go pulls")
 
         cases = {
@@ -238,13 +254,20 @@ class Builder(OneMachine):
         self.build("base:1")
         pc.run(START_CONTAINER)
         pc.run("docker create --name buildx_buildkit_own0 $(docker ps --format '{{.Image}}') /none")
-        self.configure(73)
-        output = self.configure(73)
-        self.assertRegex(output, "(?s)not checked: the buildx builder in the container buildx_buildkit_own0.*systemctl restart docker")
-        self.assertNotIn("checked: docker pulls", output)
-        wait_until(lambda: "local_restart_pending" in self.problems(), "the node has the problem")
+        self.configure()
+        output = self.configure()
+        self.assertIn("not checked: the buildx builder in the container buildx_buildkit_own0", output)
+        self.assertRegex(output, "not checked: dockerd's builder, because .*systemctl restart docker")
+        self.assertIn("checked: docker pulls", output)
+        pc.run("edgenode clients update")
+        wait_until(lambda: list(self.problems()) == ["local_daemon_outdated"], "the node has only the warning")
 
+        # This build waits for its Dockerfile, so no step of it is running.
         pc.run("docker rm --force $(docker ps --quiet)")
+        pc.run("systemd-run --unit job --setenv HOME=$HOME sh -c 'sleep 600 | docker build -'")
+        wait_until(lambda: "docker\n" in pc.run("cat /proc/[0-9]*/comm", check=False), "the build has started")
+        self.assertNotIn("done: restart dockerd", self.configure())
+        pc.run("systemctl stop job")
         self.assertIn("done: restart dockerd", self.configure())
         wait_until(lambda: not self.problems(), "the problem ends")
         self.build("base:2")
@@ -273,6 +296,38 @@ class Redirects(Scenario):
         registry.hook = lambda _: None
         self.expect(node.ask("GET", blob), 200)
         wait_until(lambda: not problems(node), "the problem ends")
+
+
+class Probes(Scenario):
+    def reach(self, node: Node, source: str) -> dict[str, str]:
+        result: dict[str, str] = json.loads(node.ask("GET", f"/api/v1/upstreams?sources={source}", token("child")).body)[source]
+        return result
+
+    def test_only_the_servers_own_answer_counts(self) -> None:
+        registry, modules = self.serve(Registry()), self.serve(ModuleProxy())
+        node = self.node(f'[go]\nupstreams = "{modules.url}"\n' + registry.table("a.test") + token_table("child"))
+        for source, server, good, bad in ("a.test", registry, (200, 401), (302, 403, 500)), ("modules", modules, (200, 302, 404), (403, 500)):
+            for status in good + bad:
+                with self.subTest(source=source, status=status):
+                    server.hook = lambda _, status=status: (status, {"Location": "/portal"}, b"")
+                    result = self.reach(node, source)
+                    self.assertEqual(result["state"], "reached" if status in good else "unreachable")
+                    self.assertEqual(f"status {status}" in result.get("reason", ""), status in bad)
+
+    def test_a_mirror_with_an_api_root_is_asked_at_the_top(self) -> None:
+        registry = self.serve(Registry())
+        registry.hook = lambda request: None if request.path == "/v2/" else error(404, "NAME_UNKNOWN")
+        node = self.node(f'[[registry.upstream]]\nname = "a.test"\nurl = "{registry.url}/v2/project"\n' + token_table("child"))
+        self.assertEqual(self.reach(node, "a.test"), {"state": "reached"})
+
+    def test_a_silent_upstream_does_not_hide_the_next(self) -> None:
+        silent, working, end = self.serve(ModuleProxy()), self.serve(ModuleProxy()), threading.Event()
+        self.addCleanup(end.set)
+        silent.hook = lambda _: end.wait() and error(503, "UNAVAILABLE")
+        working.hook = lambda _: (200, {}, b"")
+        node = self.node(f'[go]\nupstreams = "{silent.url}|{working.url}"\n' + token_table("child"))
+        self.assertEqual(self.reach(node, "modules"), {"state": "reached"})
+        self.assertEqual(len(silent.requests), 1)
 
 
 class Parents(ClientNodeScenario):

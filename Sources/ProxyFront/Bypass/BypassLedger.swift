@@ -42,6 +42,9 @@ package struct BypassLedger: Sendable {
         var localFailures = 0
         var blobsSinceFailure = 0
         var hasPassedProbe = false
+        /// Whether root has taken the source as a suspect, and the probe for that is still to come.
+        var isBeingExamined = false
+        var hasPassedExamination = false
         var nextExamination: Instant?
         var examinationPause = Duration.seconds(30)
 
@@ -104,6 +107,7 @@ package struct BypassLedger: Sendable {
             if entry.bypasses >= Self.threshold { entry.state = .failing(Finding(cause: cause, advice: nil)) }
         } else if isLocal {
             entry.localFailures += 1
+            if case .failing = entry.state { entry.lastSeen = now }
         }
         entries[pull.source] = entry
     }
@@ -153,6 +157,19 @@ package struct BypassLedger: Sendable {
         entries[source] = entry
     }
 
+    /// Notes the result of a probe that root has asked for. The first suspicion may come from an outage that has just
+    /// ended. If the upstream answers after the second one too, the node fails at its token service or its layers.
+    mutating func noteExamination(of source: String, isReached: Bool) {
+        guard var entry = entries[source], entry.isBeingExamined else { return }
+        if isReached, entry.hasPassedExamination, entry.finding == nil, let failure = entry.lastFailure {
+            entry.state = .failing(Finding(cause: failure.cause, advice: nil))
+        }
+        if isReached { entry.localFailures = 0 }
+        entry.isBeingExamined = false
+        entry.hasPassedExamination = isReached
+        entries[source] = entry
+    }
+
     /// Removes the expired entries, and returns the sources to probe.
     mutating func dueProbes(at now: Instant) -> [String] {
         entries = entries.filter { now < $0.value.expiry }
@@ -173,6 +190,7 @@ package struct BypassLedger: Sendable {
         for source in sources {
             guard var entry = entries[source] else { continue }
             entry.localFailures = 0
+            entry.isBeingExamined = true
             entry.nextExamination = now + entry.examinationPause
             entry.examinationPause = min(entry.examinationPause * 2, Self.longestPause)
             entries[source] = entry

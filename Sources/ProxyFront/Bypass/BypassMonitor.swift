@@ -76,6 +76,11 @@ package final class BypassMonitor: Sendable {
         }
         let results = await probe.reach(query.sources, within: .milliseconds(query.timeoutMilliseconds))
         note(results, of: Array(results.keys), advice: query.advice ?? [:])
+        ledger.update { ledger in
+            for (source, result) in results {
+                ledger.noteExamination(of: source, isReached: result.state == .reached)
+            }
+        }
         return Reply(upstreams: results)
     }
 

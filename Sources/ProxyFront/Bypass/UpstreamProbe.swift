@@ -33,13 +33,15 @@ package struct UpstreamProbe: Sendable {
     /// Returns the results by source. Sources that the node does not serve are left out.
     package func reach(_ sources: [String], within timeout: Duration) async -> [String: UpstreamReach] {
         var results: [String: UpstreamReach] = [:]
-        var candidates: [String: ArraySlice<Upstream>] = [:]
+        var candidates: [String: [Upstream]] = [:]
         for source in sources.prefix(Self.sourceLimit) {
             guard let upstreams = upstreams(of: source) else { continue }
             if upstreams.isEmpty {
                 results[source] = UpstreamReach(source == UpstreamReach.modules ? .unused : .reached)
             } else {
-                candidates[source] = upstreams[...]
+                // The site's result is never `unreachable`, so no later upstream counts.
+                let last = upstreams.firstIndex { $0.base.origin == .site } ?? upstreams.count
+                candidates[source] = Array(upstreams.prefix(last + 1))
             }
         }
         let deadline = ContinuousClock.now + min(timeout, Self.timeoutLimit)
@@ -61,22 +63,33 @@ package struct UpstreamProbe: Sendable {
         return registries.connection(to: listed?.host ?? host)?.endpoints.map(\.upstream)
     }
 
-    private func reach(_ candidates: [String: ArraySlice<Upstream>], until deadline: ContinuousClock.Instant)
-        async -> [String: UpstreamReach]
+    /// Asks all candidates at once, because a silent one takes the whole time.
+    private func reach(_ candidates: [String: [Upstream]], until deadline: ContinuousClock.Instant) async
+        -> [String: UpstreamReach]
     {
-        await withTaskGroup(of: [String: UpstreamReach].self) { group in
-            let byUpstream = Dictionary(grouping: candidates.keys.sorted()) { candidates[$0]?.first }
-            for case (let upstream?, let sources) in byUpstream {
-                group.addTask {
-                    let first = await ask(upstream, about: sources, until: deadline)
-                    guard .now < deadline else { return first }
-                    let failed = candidates.filter { first[$0.key]?.state == .unreachable }
-                    let later = await reach(failed.mapValues { $0.dropFirst() }, until: deadline)
-                    return first.merging(later) { $1.state == .unreachable ? $0 : $1 }
+        await withTaskGroup(of: (Upstream, [String: UpstreamReach]).self) { group in
+            for upstream in Set(candidates.values.joined()) {
+                let sources = candidates.filter { $0.value.contains(upstream) }.keys.sorted()
+                group.addTask { (upstream, await ask(upstream, about: sources, until: deadline)) }
+            }
+            var answers: [Upstream: [String: UpstreamReach]] = [:]
+            var results: [String: UpstreamReach] = [:]
+            while results.count < candidates.count, let (upstream, answer) = await group.next() {
+                answers[upstream] = answer
+                for (source, upstreams) in candidates {
+                    results[source] = Self.result(of: upstreams.map { answers[$0]?[source] })
                 }
             }
-            return await group.reduce(into: [:]) { $0.merge($1) { $1 } }
+            group.cancelAll()
+            return results
         }
+    }
+
+    /// Returns the answer of the first upstream that is not down, or else the first failure. Returns nil while the answer
+    /// that decides is missing.
+    private static func result(of answers: [UpstreamReach?]) -> UpstreamReach? {
+        let index = answers.firstIndex { $0?.state != .unreachable } ?? 0
+        return answers[index]
     }
 
     private func ask(_ upstream: Upstream, about sources: [String], until deadline: ContinuousClock.Instant)
@@ -87,7 +100,9 @@ package struct UpstreamProbe: Sendable {
         // A lookup in the DNS cannot be cancelled, so the deadline must not wait for the request.
         let request = Task {
             do throws(UpstreamFailure) {
-                if !upstream.isParent { try await transport.probe(upstream) }
+                if !upstream.isParent, let source = sources.first {
+                    try await ProbeTransport(transport, for: source).probe(upstream)
+                }
                 let told = upstream.isParent ? try await askParent(upstream, about: sources, deadline) : [:]
                 answer.fulfil(.success(told))
             } catch {

@@ -9,7 +9,7 @@ struct DaemonActions {
     private(set) var notes: [String] = []
     /// The restarts that are left to the user.
     private(set) var pending: [SetupResult.Entry] = []
-    /// The restarts that do not fail the command, because any user can start such a daemon.
+    /// The restarts that do not fail the command, because the clients' ordinary pulls do not need them.
     private(set) var warnings: [SetupResult.Entry] = []
     /// The clients that cannot be checked before such a restart.
     private(set) var waiting: [MachineClient] = []
@@ -17,7 +17,8 @@ struct DaemonActions {
     /// The daemons that go past the node although a test pull may succeed.
     private(set) var gaps: [ClientGap] = []
     private(set) var unchecked: [String] = []
-    private(set) var processes: [ProcessListing.Process] = []
+    /// Nil if they have not been listed.
+    private(set) var processes: [ProcessListing.Process]?
 
     /// Notes the daemons that are outdated in the machine's records. Blocks.
     init(_ plan: ClientPlan, _ changes: FileChanges, on machine: Machine, restartsDocker: Bool) {
@@ -46,13 +47,13 @@ struct DaemonActions {
 
     private mutating func addProcesses(_ changes: FileChanges, on machine: Machine) {
         let listing = ProcessListing(
-            names: OutdatedDaemons.clients.keys.sorted() + [DockerBuilder.stepProgram],
-            variables: VariableOverrides.names)
+            names: OutdatedDaemons.clients.keys.sorted() + DockerBuilder.programs,
+            variables: VariableOverrides.serviceNames)
         switch machine.users.run(listing, as: Account(name: "root", user: 0, group: 0, home: "/proc")) {
         case .success(let found): processes = found
         case .failure(let error): return unchecked.append("the running daemons, because \(error)")
         }
-        let daemons = OutdatedDaemons(among: processes, changes, on: machine)
+        let daemons = OutdatedDaemons(among: processes ?? [], changes, on: machine)
         commands += daemons.commands
         guard machine.task != .restore else {
             notes += daemons.pending.map {
@@ -86,20 +87,22 @@ struct DaemonActions {
             notes.append("restart dockerd, whose builder still has edgenode's settings")
         }
         let needsRestart = (plan.needsDockerRestart || hasOutdatedBuilder) && machine.task != .restore
-        let mayRestart = restartsDocker || docker.info?.survivesRestart == true && !builder.isBuilding
+        let mayRestart = restartsDocker || docker.info?.survivesRestart == true && !builder.isBusy
         if needsRestart, machine.task == .configure, machine.hasSystemd, mayRestart {
             commands.append(
                 PlannedCommand(
                     "restart dockerd", .afterFiles, running: ["systemctl", "restart", "docker.service"]))
             return
         }
-        if needsRestart {
+        if needsRestart, plan.needsDockerRestart {
             let problem = Problem(.localRestartPending, subject: "docker")
             pending.append(
                 .init(
                     problem, until: DockerDaemon.pidFile, stamp: machine.root.stamp(of: DockerDaemon.pidFile))
             )
             waiting.append(.docker)
+        } else if needsRestart {
+            addBuilderWarning(on: machine)
         }
         // An interrupted run may have written the file without the reload.
         guard Self.lacksMirror(of: plan, on: machine) || changes.includes(anyOf: [DockerDaemon.settingsPath])
@@ -108,6 +111,19 @@ struct DaemonActions {
             PlannedCommand("reload dockerd", .afterFiles) { machine in
                 try DockerReload(machine: machine, docker: docker).perform()
             })
+    }
+
+    /// Only builds are affected, so docker's pulls are checked as usual.
+    private mutating func addBuilderWarning(on machine: Machine) {
+        let name = "dockerd's builder"
+        let reason =
+            "it remembers the servers of the repositories that it has used; when builds and containers may stop, "
+            + "run: sudo systemctl restart docker"
+        gaps.append(ClientGap(client: .buildkit, text: "\(name), because \(reason)"))
+        warnings.append(
+            .init(
+                Problem(.localDaemonOutdated, subject: name, ["reason": reason]), until: DockerDaemon.pidFile,
+                stamp: machine.root.stamp(of: DockerDaemon.pidFile)))
     }
 
     /// Whether the running dockerd has not read the mirror that the plan puts into its settings.

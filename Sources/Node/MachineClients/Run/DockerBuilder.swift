@@ -3,20 +3,32 @@ import Support
 
 /// The BuildKit inside a dockerd that reads `hosts.toml`, and the builders that buildx runs in containers. Blocks.
 struct DockerBuilder {
+    /// The programs whose processes show what dockerd is doing.
+    static let programs = [stepProgram] + commandPrograms
+    static let commandPrograms = ["docker", "docker-buildx", "docker-compose"]
     /// The name of the processes that run the steps of a build.
-    static let stepProgram = "runc"
+    private static let stepProgram = "runc"
+    private static let buildWords: Set = ["build", "bake", "--build"]
+    /// The last three pull an image that is missing.
+    private static let transferWords: Set = ["pull", "push", "create", "run", "up"]
     /// BuildKit forgets a repository's hosts after ten minutes without a use, and looks for those every five minutes.
     private static let memorySeconds = 15 * 60
 
-    /// Whether a step of a build is running, which a restart would break off.
-    let isBuilding: Bool
+    /// Whether a restart may break off a build, a pull or a push.
+    let isBusy: Bool
+    private let isBuilding: Bool
     private let docker: DockerDaemon
     private let machine: Machine
 
-    init(_ docker: DockerDaemon, among processes: [ProcessListing.Process], on machine: Machine) {
+    /// - Parameter processes: nil if they could not be listed.
+    init(_ docker: DockerDaemon, among processes: [ProcessListing.Process]?, on machine: Machine) {
         self.docker = docker
         self.machine = machine
-        isBuilding = processes.contains { $0.name == Self.stepProgram && $0.parent == docker.process }
+        let listed = processes ?? []
+        let words = listed.filter { Self.commandPrograms.contains($0.name) }.flatMap(\.arguments)
+        let hasStep = listed.contains { $0.name == Self.stepProgram && $0.parent == docker.process }
+        isBuilding = hasStep || !Self.buildWords.isDisjoint(with: words)
+        isBusy = processes == nil || isBuilding || !Self.transferWords.isDisjoint(with: words)
     }
 
     /// Whether the builder may still have the hosts of repositories that it has used. Each build ends with a record in

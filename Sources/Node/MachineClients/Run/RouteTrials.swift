@@ -52,18 +52,10 @@ struct RouteTrials {
             logger: Logger(label: "clients") { _ in SwiftLogNoOpLogHandler() })
     }
 
-    /// A firewall's or a proxy's refusal does not count as an answer of the server.
     private static func works(_ route: OwnRoute, _ client: HTTPUpstreamClient, _ tls: UpstreamTLS?) async
         -> Bool
     {
-        var request = UpstreamRequest(route.url, limit: 1 << 20)
-        request.tls = tls
-        request.isProbe = true
-        do throws(UpstreamFailure) { try await client.get(request).body.cancel() } catch {
-            guard case .refused(let refusal) = error else { return false }
-            guard route.source == UpstreamReach.modules else { return refusal.status == 401 }
-            return refusal.status < 500 && refusal.status != 403
-        }
-        return true
+        let transport = ProbeTransport(client, for: route.source)
+        return (try? await transport.probe(Upstream(base: route.url, tls: tls))) != nil
     }
 }

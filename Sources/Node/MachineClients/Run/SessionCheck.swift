@@ -60,7 +60,8 @@ struct SessionCheck {
             }
         }
 
-        let services = processes.map { ($0.unit ?? "the running \($0.name)", $0.variables) }
+        let daemons = processes.filter { $0.unit != nil || !DockerBuilder.commandPrograms.contains($0.name) }
+        let services = daemons.map { ($0.unit ?? "the running \($0.name)", $0.variables) }
         for (origin, variables) in [("this command's environment", caller)] + services {
             // A value that comes from a profile has been reported with its file.
             let settings = variables.sorted { $0.key < $1.key }.filter { name, value in
@@ -82,7 +83,7 @@ struct SessionCheck {
             let safe = ClientGap(
                 client: gap.client, text: SettingsError.printable(gap.text),
                 trialVariable: gap.trialVariable.flatMap {
-                    $0.contains("REGISTRIES") && VariableOverrides.names.contains($0) ? $0 : nil
+                    $0.contains("REGISTRIES") && VariableOverrides.serviceNames.contains($0) ? $0 : nil
                 })
             if !gaps.contains(safe) { gaps.append(safe) }
         }

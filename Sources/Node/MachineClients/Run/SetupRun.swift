@@ -160,7 +160,8 @@ struct SetupRun {
         }
         let isConfiguring = machine.task == .configure
         let sessions =
-            isConfiguring || !checks.isEmpty ? SessionCheck(on: machine, processes: actions.processes) : nil
+            isConfiguring || !checks.isEmpty
+            ? SessionCheck(on: machine, processes: actions.processes ?? []) : nil
         let result = FinalCheck(
             checks, gaps: actions.gaps + (sessions?.gaps ?? []), variables: sessions?.proxyVariables ?? [:],
             on: machine)

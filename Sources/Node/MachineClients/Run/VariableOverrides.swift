@@ -22,8 +22,10 @@ struct VariableOverrides: Codable {
         let origin: String
     }
 
-    static let names = [
-        "GOPROXY", "GONOPROXY", "GOPRIVATE", "GOENV", "GOFLAGS", "GO111MODULE", "XDG_CONFIG_HOME",
+    /// The variables that count in a service's environment. `XDG_CONFIG_HOME` is not among them, because many services
+    /// that never run go set it.
+    static let serviceNames = [
+        "GOPROXY", "GONOPROXY", "GOPRIVATE", "GOENV", "GOFLAGS", "GO111MODULE",
         "CONTAINERS_REGISTRIES_CONF", "REGISTRIES_CONFIG_PATH", "CONTAINER_HOST", "DOCKER_HOST",
     ]
 
