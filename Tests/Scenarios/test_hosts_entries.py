@@ -10,7 +10,7 @@ from harness import PROGRAM, ROOT, wait_until
 from internet import Internet, serve_dns
 from machines import Machine
 from networks import Network, ShopNetwork
-from requirements import needs_root, needs_tools
+from requirements import V060, needs_root, needs_tools, needs_v060
 from site_cache import MODULES
 from wan import Host
 
@@ -43,10 +43,12 @@ class Office(unittest.TestCase):
         address: str | None = self.internet.names.get(name)
         return address
 
-    def machine(self, name: str) -> Machine:
-        machine = Machine(self, name, [Path(PROGRAM).resolve().parent])
+    def machine(self, name: str, program: str | None = None) -> Machine:
+        machine = Machine(self, name, [Path(path).resolve().parent for path in (PROGRAM, program) if path])
         self.lan.attach(machine)
         machine.install_program()
+        if program:
+            machine.run(f"mount --bind {Path(program).resolve()} /usr/bin/edgenode")
         machine.run(f"echo nameserver {self.dns.address} >/etc/resolv.conf")
         machine.run("cat >>/etc/ssl/certs/ca-certificates.crt", self.internet.certificate)
         machine.run("cat >/etc/edgenode/cluster.toml", f'[store]\nreserved_free = "10 MiB"\n[[registry.upstream]]\nname = "{OWN}"\n')
@@ -126,6 +128,38 @@ class Site(Office):
         till.run(f"{PATIENT} && systemctl restart docker")
         self.pull_through_the_api(till, UNUSED)
         self.pull(till, UNUSED)
+
+
+@needs_v060
+class MixedSite(Office):
+    def test_an_outage_is_harmless_to_an_older_client_node_and_ends_without_a_request(self) -> None:
+        node, till, old = self.machine("oslo", V060), self.machine("till"), self.machine("old", V060)
+        node.run("edgenode cluster init --start")
+        token = node.run("edgenode cluster invite --client 2>/dev/null").split()[-1]
+        for machine in till, old:
+            machine.run(f"systemctl mask edgenode-hosts && echo {token} | edgenode join -")
+        node.run("umount --lazy /usr/bin/edgenode && systemctl restart edgenode")
+        wait_until(lambda: "ok" in till.run(f"curl -fs -o /dev/null -m 5 http://127.0.0.1:4898/v2/{OWN}/library/app/manifests/1 && echo ok", check=False), "the upgraded node serves")
+        # The node reports an outage by opening this file, which releases the writer of a pipe.
+        signal = "/run/edgenode-hosts/outage"
+        till.run(f"mkdir -p /run/edgenode-hosts && mkfifo {signal}")
+
+        def is_reported() -> bool:
+            return "opened" in till.run(f"timeout 8 sh -c ': >{signal}' && echo opened", check=False)
+
+        def fail_a_pull() -> bool:
+            node.run(f"curl -s -m 5 http://127.0.0.1:4890/v2/{UNUSED}/other/manifests/1", check=False)
+            return is_reported()
+
+        wait_until(lambda: not is_reported(), "the till has found its site again")
+        del self.internet.names[UNUSED]
+        wait_until(fail_a_pull, "the till learns of the outage", seconds=60)
+        old.run("systemctl restart edgenode")
+        node.run("cat >>/etc/edgenode/cluster.toml && edgenode reload", '[[registry.upstream]]\nname = "later.example"\n')
+        wait_until(lambda: fail_a_pull() and "later.example" in old.run("cat /var/lib/edgenode/setup.json"), "the older node follows its site", seconds=120)
+        old.run(f"curl -fsS http://127.0.0.1:4898/v2/{OWN}/library/app/manifests/1")
+        self.assertRegex(node.run("edgenode peers"), r"(?m)^old +on ")
+        wait_until(lambda: not is_reported(), "the outage ends while the upstream stays unreachable", seconds=150)
 
 
 @needs_root
