@@ -128,7 +128,7 @@ class OwnMachine(RouteScenario):
                 self.clients("configure", root)
                 route, valid = self.route_file.read_text(), (root / path).read_text()
                 (root / path).write_text(valid + '\n["typo\n')
-                self.clients("update", root, status=73)
+                self.assertIn(f"is not fully configured: /{path}", self.clients("update", root))
                 self.assertEqual(self.route_file.read_text(), route)
                 (root / path).write_text(valid)
                 (root / f"usr/bin/{program}").unlink()
