@@ -45,6 +45,23 @@ import Testing
         #expect(plan.bypassingClients.isEmpty == usesNode)
     }
 
+    @Test func keepsHostedRegistriesOnTheNodeDespiteAMirror() throws {
+        var node = NodeRouting(audience: .machineAtSite, hasParent: true)
+        let clients = [try client(.containerd, hosts: Self.mirror)]
+        #expect(plan(clients, node).bypassingClients == [.containerd])
+        node.hostedNames = ["docker.io"]
+        #expect(plan(clients, node).bypassingClients.isEmpty)
+        #expect(plan(clients, node).route.lines.isEmpty)
+    }
+
+    @Test(arguments: [false, true]) func keepsOtherUsersOnANodeWithPrivateModules(hasPrivateModules: Bool) {
+        let root = RoutePlan.Client(kind: .go, modules: ModuleRoute("https://go.corp.test"))
+        let plan = RoutePlan([root], node: NodeRouting(), hasPrivateModules: hasPrivateModules) { [$0] }
+        let otherUser = ModuleRoute(ModuleRoute.standardProxy)
+        #expect((plan.decision.obstacle(on: otherUser) == nil) == hasPrivateModules)
+        #expect((plan.route.moduleProxies == nil) == hasPrivateModules)
+    }
+
     @Test(arguments: [
         (mirror, mirror, [MachineClient]()), (mirror, "", [.podman]), ("", mirror, [.podman]),
         (mirror, "server = \"https://m.test\"", [.podman]), ("server = \"https://m.test\"", mirror, []),

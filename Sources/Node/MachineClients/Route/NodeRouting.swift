@@ -1,5 +1,7 @@
 import FleetModel
 import NodeConfig
+import OCI
+import Routing
 
 /// What the operator's settings say about a node's way to its sources. It does not depend on the machine's route.
 struct NodeRouting: Codable, Equatable, Sendable {
@@ -7,12 +9,15 @@ struct NodeRouting: Codable, Equatable, Sendable {
         case audience, sources
         case hasProxy = "has_proxy"
         case hasParent = "has_parent"
+        case hostedNames = "hosted_names"
     }
 
     var audience = NodeAudience.machine
     var sources = ContentSources()
     var hasProxy = false
     var hasParent = false
+    /// The registries that the node's parents host. No mirror of a client's stands for them.
+    var hostedNames: [String]?
 }
 
 extension NodeRouting {
@@ -22,5 +27,8 @@ extension NodeRouting {
         sources = configuration.configuredSources
         hasProxy = configuration.upstream.proxy != nil || configuration.savedProxy != nil
         hasParent = !configuration.upstream.parents.isEmpty
+        let hosted = configuration.inherited.registries.filter(\.isHosted).flatMap { [$0.host] + $0.aliases }
+        let names = Set(hosted).union(configuration.inherited.hosts)
+        hostedNames = names.isEmpty ? nil : names.map(\.text).sorted()
     }
 }

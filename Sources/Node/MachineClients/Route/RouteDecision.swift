@@ -35,7 +35,7 @@ struct RouteDecision: Codable, Equatable {
 
     /// Returns why a client must pull a registry without the node. The text continues a sentence that begins with "because".
     func obstacle(for client: MachineClient, on route: RegistryRoute) -> String? {
-        guard !keepsClients else { return nil }
+        guard !keepsClients, node.hostedNames?.contains(route.registry.text) != true else { return nil }
         if let reason = plainProxyObstacle(for: client, to: route.mirrorOrigins) { return reason }
         return sourceObstacle(on: route) ?? proxyObstacle(for: client, to: route.firstServer.origin)
     }
@@ -88,7 +88,7 @@ struct RouteDecision: Codable, Equatable {
                 + "[[registry.upstream]], or remove the client's mirror"
         }
         let rollouts =
-            node.audience == .machineAtSite
+            node.audience == .machineAtSite || node.hasParent
             ? "; to get the images of rollouts, remove the client's mirror" : ""
         return start + audienceText + rollouts + (Self.setting(for: route).map(remedy) ?? "")
     }

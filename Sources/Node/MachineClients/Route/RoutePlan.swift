@@ -130,6 +130,8 @@ struct RoutePlan {
         if decision.node.audience == .machineAtSite {
             if decision.obstacle(on: modules) == nil { route.moduleProxies = modules.setting }
         } else if decision.node.sources.modules == nil {
+            // The users without that proxy would lose the node, and name its private modules to public servers.
+            guard modules.isPublic || !decision.hasPrivateModules else { return }
             route.moduleProxies = modules.setting
             decision.moduleProxies = modules.setting
         }
