@@ -87,7 +87,7 @@ struct ClientPlanTests {
         let files = [
             "/etc/docker/certs.d/a.test:5000/ca.crt": "", "/etc/docker/certs.d/a.test:5000/till.cert": "",
             "/etc/docker/certs.d/a.test:5000/till.key": "",
-            "/etc/docker/certs.d/docker.io/hosts.toml": "[host.\"https://own\"]\n  skip_verify = true\n",
+            "/etc/docker/certs.d/docker.io/hosts.toml": "[host.\"https://own\"]\n  ca = \"/own.crt\"\n",
         ]
         let (_, texts) = try plan("containerd", files)
         let directory = "/etc/docker/certs.d/a.test:5000"
@@ -101,7 +101,7 @@ struct ClientPlanTests {
                 """)
         #expect(
             texts["/etc/containerd/certs.d/docker.io/hosts.toml"]?.hasSuffix(
-                "override_path = true\n[host.\"https://own\"]\n  skip_verify = true") == true)
+                "override_path = true\n[host.\"https://own\"]\n  ca = \"/own.crt\"") == true)
     }
 
     @Test(arguments: [

@@ -46,6 +46,10 @@ class RouteScenario(RootScenario):
         self.way = f'[upstream]\nproxy = "{self.proxy.url}"\nca_files = ["{self.authority}"]\n'
 
     def start(self, configuration: str, listen: str = "") -> None:
+        # A killed node may lose a tag that it has only just served.
+        if self.edge.process:
+            self.edge.process.terminate()
+            self.edge.process.wait(60)
         self.edge.stop()
         self.edge.environment["EDGENODE_NODE_LISTEN"] = self.address + listen
         self.edge.configure(configuration)
@@ -143,7 +147,7 @@ class OwnMachine(RouteScenario):
         self.route_file.write_text("{")
         self.start(HUB_ONLY + self.way)
         self.assertEqual((self.digest(), self.digest("other"), self.hub.requests), (COMPANY.digest, None, []))
-        self.assertIn("cannot read the machine's route", self.edge.log)
+        self.edge.wait_for_log("cannot read the machine's route")
         self.clients("update", root)
         wait_until(lambda: self.digest("other") == PUBLIC.digest, "the node follows the repaired route")
         self.hub.down = self.mirror.down = True
