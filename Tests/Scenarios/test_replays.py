@@ -47,8 +47,8 @@ class Replays(RegionScenario):
 
     def test_copies_of_reports_that_the_head_office_has_lost(self) -> None:
         """A crash loses the reports since the last save."""
+        table = wait_until(lambda: next(self.hq.folder.rglob("fleet/reports"), None), "the head office saves its reports")
         self.hq.stop()
-        table = next(self.hq.folder.rglob("fleet/reports"))
         saved = table.read_bytes()
         self.hq.start()
         self.link.seen.clear()
