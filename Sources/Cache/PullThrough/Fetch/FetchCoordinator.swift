@@ -13,6 +13,8 @@ public final class FetchCoordinator: Sendable {
     public let store: ChunkStore
     public let policy: TransferPolicy
     package let clock: StoreClock
+    /// The clock for timeouts, pauses and rates.
+    package let monotonicClock: any MonotonicClock
     package let metrics: ContentMetrics
     package let audit: any AuditLog
     package let logger: Logger
@@ -55,8 +57,10 @@ public final class FetchCoordinator: Sendable {
         store: ChunkStore, policy: TransferPolicy = TransferPolicy(), clock: StoreClock = .system,
         metrics: ContentMetrics, audit: any AuditLog = NoAuditLog(), peers: (any PeerClient)?,
         deltas: (any LayerDeltas)? = nil, secondTier: (any SecondTier)? = nil,
-        meter: SourceMeter = SourceMeter(), logger: Logger
+        meter: SourceMeter = SourceMeter(), monotonicClock: any MonotonicClock = ContinuousClock(),
+        logger: Logger
     ) {
+        self.monotonicClock = monotonicClock
         self.meter = meter
         (self.peers, self.deltas, self.secondTier) = (peers, deltas, secondTier)
         self.store = store
