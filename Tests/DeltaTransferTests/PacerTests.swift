@@ -1,3 +1,4 @@
+import FetchPlanning
 import Testing
 
 @testable import DeltaTransfer

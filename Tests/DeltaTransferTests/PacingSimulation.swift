@@ -1,3 +1,5 @@
+import FetchPlanning
+
 @testable import DeltaTransfer
 
 /// A model of one pull. Plain bytes and the delta share the link equally, and rebuilt bytes appear in steps of 512 KiB.

@@ -1,3 +1,5 @@
+import FetchPlanning
+
 /// Measures a link by the bytes that arrive while it is continuously in use. Times are in seconds.
 struct RateMeter: Sendable {
     private static let resolution = 0.01

@@ -1,3 +1,4 @@
+import FetchPlanning
 import NIOCore
 import Support
 import Synchronization

@@ -1,14 +1,14 @@
 package import Bandwidth
 package import FetchPlanning
 package import Gossip
-internal import Support
+package import Support
 internal import Synchronization
 
 /// This node's measurements of all its sources, and its recent choices among them.
 package final class SourceMeter: Sendable {
     /// The sources that were considered for one body, and what they sent.
     package struct Choice: Sendable {
-        package let at = ContinuousClock.now
+        package let at: ContinuousClock.Instant
         /// The bytes for which the sources were ranked.
         package var size: Int64 = 0
         /// False if no peers were considered.
@@ -80,7 +80,8 @@ package final class SourceMeter: Sendable {
     /// The least time between two trials of one server.
     private static let trialPause = Duration.seconds(60)
 
-    private let start = ContinuousClock.now
+    private let clock: any MonotonicClock
+    private let start: ContinuousClock.Instant
     private let bandwidth: BandwidthLimiter?
     private let isMetered = Atomic(false)
     private let links = Mutex<[SourceID: Link]>([:])
@@ -89,9 +90,13 @@ package final class SourceMeter: Sendable {
     private let lastPruning = Mutex(GossipTime())
     private let choices = Mutex(ExpiringCache<ContentRequest.Subject, Choice>(limit: 2048))
 
-    package init(bandwidth: BandwidthLimiter? = nil) { self.bandwidth = bandwidth }
+    package init(bandwidth: BandwidthLimiter? = nil, clock: any MonotonicClock = ContinuousClock()) {
+        self.bandwidth = bandwidth
+        self.clock = clock
+        start = clock.now
+    }
 
-    package var now: GossipTime { GossipTime() + (ContinuousClock.now - start) }
+    package var now: GossipTime { GossipTime() + (clock.now - start) }
 
     package func configure(isMetered: Bool) { self.isMetered.store(isMetered, ordering: .relaxed) }
 
@@ -227,7 +232,7 @@ package final class SourceMeter: Sendable {
     /// Changes the choice for a body, or begins one.
     package func changeChoice(for subject: ContentRequest.Subject, _ change: (inout Choice) -> Void) {
         choices.withLock { choices in
-            var choice = choices.value(for: subject, now: .now) ?? Choice()
+            var choice = choices.value(for: subject, now: clock.now) ?? Choice(at: clock.now)
             change(&choice)
             choices.set(choice, for: subject, until: choice.at + .seconds(7 * 86_400))
         }
@@ -237,6 +242,6 @@ package final class SourceMeter: Sendable {
     package func forgetChoice(for subject: ContentRequest.Subject) { choices.withLock { $0.remove(subject) } }
 
     package func choice(for subject: ContentRequest.Subject) -> Choice? {
-        choices.withLock { $0.value(for: subject, now: .now) }
+        choices.withLock { $0.value(for: subject, now: clock.now) }
     }
 }

@@ -3,8 +3,8 @@
 /// The *lag* is how much later the layer would end than without deltas, if its rest were fetched plain from now on.
 /// It grows while the client waits for the delta, and hardly at all while plain bytes arrive. The pacer keeps it within
 /// the *allowance*. Times are seconds since the client's request, and rates are bytes per second.
-struct Pacer: Sendable {
-    enum Step: Sendable {
+package struct Pacer: Sendable {
+    package enum Step: Equatable, Sendable {
         /// Fetch plain bytes until the link's rate is known.
         case measure
         case delta
@@ -14,28 +14,41 @@ struct Pacer: Sendable {
         case plain
     }
 
-    struct Progress: Sendable {
-        var time: Double
+    package struct Progress: Equatable, Sendable {
+        package var time: Double
         /// The end of the bytes that the client can read.
-        var offset: Int64
+        package var offset: Int64
         /// The end of the bytes that the delta has yielded.
-        var rebuilt: Int64 = 0
+        package var rebuilt: Int64
         /// The number of bytes of the delta that have arrived.
-        var deltaBytes: Int64 = 0
+        package var deltaBytes: Int64
         /// The latest measurement of the link.
-        var linkRate: Double?
+        package var linkRate: Double?
         /// The number of layers that share the link, including this one.
-        var layers = 1
+        package var layers: Int
         /// Whether the sender is still comparing bases that seldom help.
-        var isDoubtful = false
+        package var isDoubtful: Bool
+
+        package init(
+            time: Double, offset: Int64, rebuilt: Int64 = 0, deltaBytes: Int64 = 0, linkRate: Double? = nil,
+            layers: Int = 1, isDoubtful: Bool = false
+        ) {
+            self.time = time
+            self.offset = offset
+            self.rebuilt = rebuilt
+            self.deltaBytes = deltaBytes
+            self.linkRate = linkRate
+            self.layers = layers
+            self.isDoubtful = isDoubtful
+        }
     }
 
     /// Below 16 Mbit/s, one busy core rebuilds faster than the link, so plain bytes would be wasted.
-    static let slowRate = 2e6
+    package static let slowRate = 2e6
     /// With a parent in the cluster, a delta queues behind large parts of plain bytes, so it runs alone below 30 Mbit/s.
-    static let slowTunnelRate = 3.75e6
+    package static let slowTunnelRate = 3.75e6
     /// Above 240 Mbit/s, a delta would only take CPU time from the transfer.
-    static let fastRate = 30e6
+    package static let fastRate = 30e6
 
     /// Above 80 Mbit/s, plain bytes need enough CPU time for a delta to slow them down.
     private static let demandingRate = 10e6
@@ -43,7 +56,7 @@ struct Pacer: Sendable {
     private let size: Int64
     private let roundTrip: Double
     private let slowRate: Double
-    private(set) var step = Step.measure
+    package private(set) var step = Step.measure
     private var offset: Int64
     /// The bytes that the link would have carried, for all layers, to bring this one to `offset`.
     private var carried = 0.0
@@ -52,12 +65,12 @@ struct Pacer: Sendable {
     private var isSlow = false
     private var firstRebuilt: Progress?
 
-    init(range: Range<Int64>, roundTrip: Double, slowRate: Double = slowRate) {
+    package init(range: Range<Int64>, roundTrip: Double, slowRate: Double = Pacer.slowRate) {
         self.slowRate = slowRate
         (offset, size, self.roundTrip) = (range.lowerBound, range.upperBound, roundTrip)
     }
 
-    mutating func next(_ now: Progress) -> Step {
+    package mutating func next(_ now: Progress) -> Step {
         carried += Double(now.offset - offset) * Double(now.layers)
         offset = now.offset
         if firstRebuilt == nil, now.rebuilt > 0 { firstRebuilt = now }
@@ -74,7 +87,7 @@ struct Pacer: Sendable {
 
     /// Returns whether to ask for the delta after `next`. A doubtful one is not held up by the measurement of a link
     /// that is evidently not fast.
-    func wantsDelta(_ now: Progress) -> Bool {
+    package func wantsDelta(_ now: Progress) -> Bool {
         step != .measure || now.isDoubtful && now.time >= 0.1 && carried < Self.demandingRate * now.time
     }
 
