@@ -24,18 +24,18 @@ extension PeerClient {
     /// - Parameter leaseTimeout: the least time to wait for a lease holder that has no bytes yet.
     func choose(
         for wanted: PeerFetchRequest, _ search: SourceSearch,
-        leaseTimeout: Duration
+        leaseTimeout: Duration, clock: any MonotonicClock = ContinuousClock()
     ) async
         -> PeerChoice
     {
         for holder in wanted.holders where !search.localZoneFailed && search.present.isEmpty {
             if let body = await body(wanted.ask, at: holder) { return .peers(body, lease: nil) }
         }
-        let deadline = ContinuousClock.now + leaseTimeout
+        let deadline = clock.now + leaseTimeout
         while true {
-            let start = ContinuousClock.now
+            let start = clock.now
             let choice = await choose(wanted.ask, search)
-            let end = ContinuousClock.now
+            let end = clock.now
             guard choice.leavesZoneWithoutLease, end - start >= SourceSelection.timeout, end < deadline else {
                 return choice
             }

@@ -10,6 +10,9 @@ package final class ZoneOutages: Sendable {
 
     private let observers = Mutex<[String: @Sendable (_ upstream: String) -> Void]>([:])
     private let announced = Mutex(ExpiringCache<String, Void>(limit: 256))
+    private let clock: any MonotonicClock
+
+    init(clock: any MonotonicClock) { self.clock = clock }
 
     /// Calls `observer` for each notice of a trusted neighbor. It replaces an earlier observer of the same protocol.
     package func observe(
@@ -26,8 +29,8 @@ package final class ZoneOutages: Sendable {
     package func announce(_ upstream: String, to peers: (any PeerClient)?) {
         guard let peers else { return }
         let isDue = announced.withLock { announced in
-            guard announced.value(for: upstream, now: .now) == nil else { return false }
-            announced.set((), for: upstream, until: .now + Self.noticeInterval)
+            guard announced.value(for: upstream, now: clock.now) == nil else { return false }
+            announced.set((), for: upstream, until: clock.now + Self.noticeInterval)
             return true
         }
         if isDue { Task { await peers.announceSilence(of: upstream) } }

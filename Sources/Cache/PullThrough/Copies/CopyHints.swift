@@ -11,7 +11,10 @@ package final class CopyHints: Sendable {
         var requested = ExpiringCache<Int, Void>(limit: 16_384)
     }
 
+    private let clock: any MonotonicClock
     private let state = Mutex(State())
+
+    init(clock: any MonotonicClock) { self.clock = clock }
 
     /// Sets or removes the handler, which must not block. Without one, nothing is recorded.
     package func observe(_ handler: RemovalHandler?) {
@@ -26,11 +29,11 @@ package final class CopyHints: Sendable {
         guard StoreUse.isRecorded else { return }
         state.withLock { state in
             guard state.handler != nil else { return }
-            state.requested.set((), for: name.hashValue, until: .now + .seconds(86_400))
+            state.requested.set((), for: name.hashValue, until: clock.now + .seconds(86_400))
         }
     }
 
     package func wasRequested(_ name: ReferenceName) -> Bool {
-        state.withLock { $0.requested.value(for: name.hashValue, now: .now) != nil }
+        state.withLock { $0.requested.value(for: name.hashValue, now: clock.now) != nil }
     }
 }

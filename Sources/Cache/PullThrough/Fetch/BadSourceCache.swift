@@ -11,10 +11,13 @@ final class BadSourceCache: Sendable {
     }
 
     private static let lifetime = Duration.seconds(600)
+    private let clock: any MonotonicClock
     private let cache = Mutex(ExpiringCache<Key, ContinuousClock.Instant>(limit: 1024))
 
+    init(clock: any MonotonicClock) { self.clock = clock }
+
     func note(_ source: String, for digest: Digest) {
-        let now = ContinuousClock.now
+        let now = clock.now
         cache.withLock { $0.set(now, for: Key(source: source, digest: digest), until: now + Self.lifetime) }
     }
 
@@ -22,7 +25,7 @@ final class BadSourceCache: Sendable {
     func ordered(
         _ sources: [Fallback<any BodySource>], for digest: Digest
     ) -> [Fallback<any BodySource>] {
-        let now = ContinuousClock.now
+        let now = clock.now
         var good: [Fallback<any BodySource>] = []
         var bad: [(source: Fallback<any BodySource>, noted: ContinuousClock.Instant)] = []
         cache.withLock { cache in

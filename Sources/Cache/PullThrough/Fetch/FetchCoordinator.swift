@@ -25,14 +25,14 @@ public final class FetchCoordinator: Sendable {
     package let meter: SourceMeter
     /// The number of transfers from peers that a server might outpace.
     let challenges = Atomic(0)
-    package let copyHints = CopyHints()
-    package let outages = ZoneOutages()
+    package let copyHints: CopyHints
+    package let outages: ZoneOutages
     /// When each recently pushed tag passed through this node on its way to the registry.
     let passedPushes = Mutex(ExpiringCache<ReferenceName, ContinuousClock.Instant>(limit: 1024))
-    let wrongAnswers = BadSourceCache()
+    let wrongAnswers: BadSourceCache
     let suspectParts = SuspectParts()
     let repeatedPulls = RepeatedPulls()
-    package let unstored = UnstoredContent()
+    package let unstored: UnstoredContent
     /// The bodies for which peers sent bad data that was relayed. No copy can be stored to replace it.
     let badlyRelayed = Mutex(ExpiringCache<ReferenceName, Void>(limit: 256))
     /// The blobs that failed verification with bytes from neighbors' unfinished downloads.
@@ -61,6 +61,10 @@ public final class FetchCoordinator: Sendable {
         logger: Logger
     ) {
         self.monotonicClock = monotonicClock
+        copyHints = CopyHints(clock: monotonicClock)
+        outages = ZoneOutages(clock: monotonicClock)
+        wrongAnswers = BadSourceCache(clock: monotonicClock)
+        unstored = UnstoredContent(clock: monotonicClock)
         self.meter = meter
         (self.peers, self.deltas, self.secondTier) = (peers, deltas, secondTier)
         self.store = store

@@ -9,6 +9,11 @@ import Synchronization
 final class UnstoredBody: Sendable {
     enum Outcome { case added, abandoned, stalled }
 
+    private enum Step {
+        case end(Outcome)
+        case wait(Duration)
+    }
+
     private struct State {
         /// The pieces in memory, by their number.
         var pieces: [Int: [UInt8]] = [:]
@@ -19,57 +24,59 @@ final class UnstoredBody: Sendable {
         /// The bytes that were written before the disk was full.
         var stored: FileSlice?
         var references: [Reference] = []
-        /// The peers that found the body while it still had its beginning, and when each last read from it.
-        var readers: [NodeID: ContinuousClock.Instant?] = [:]
+        /// The peers that found the body while it still had its beginning.
+        var readers: Set<NodeID> = []
         var sent: [Int: Set<NodeID>] = [:]
         var hasAdvanced = false
-        var waited = Duration.zero
+        var timeouts = HandoverTimeouts()
         var lease: (any PeerLease)?
         /// When the lease ends, because peers that wait for this node could not read the body.
         var leaseExpiry: ContinuousClock.Instant?
         var isComplete = false
         var isReleased = false
 
-        var activeReaders: [NodeID] {
-            readers.filter { $0.value.map { .now - $0 < UnstoredBody.stallTimeout / 2 } ?? false }.map(\.key)
-        }
-
         /// Drops the oldest piece if all active readers have it.
-        mutating func advance() -> Bool {
-            guard sent[oldest]?.isSuperset(of: activeReaders) == true else { return false }
+        mutating func advance(now: ContinuousClock.Instant) -> Bool {
+            guard sent[oldest]?.isSuperset(of: timeouts.activeReaders) == true else { return false }
             (pieces[oldest], sent[oldest]) = (nil, nil)
             (oldest, hasAdvanced) = (oldest + 1, true)
-            leaseExpiry = leaseExpiry ?? .now + UnstoredBody.leaseTimeout
+            leaseExpiry = leaseExpiry ?? now + UnstoredBody.leaseTimeout
             return true
         }
     }
 
     static let window: Int64 = 8 << 20
-    /// How long a download waits while no peer reads.
-    private static let stallTimeout = Duration.milliseconds(1500)
-    /// The lowest rate, in bytes per second, to which the peers may slow a download.
-    private static let leastRate = Double(8 << 20)
     private static let leaseTimeout = Duration.seconds(3)
 
     /// The number of bytes that may be in memory.
     let capacity: Int64
-    /// Fulfilled when the neighbors have taken or refused the body.
-    let taken = OneShot<Void>()
+    private let clock: any MonotonicClock
+    /// Fulfilled when the neighbors have taken or refused the body, with the one that took it.
+    private let taken = OneShot<PeerName?>()
     /// Fulfilled when no more bytes will arrive, with whether they were verified.
     private let ended = OneShot<Bool>()
     /// Counts the changes for which the download or a peer may be waiting.
     private let changes = Watched(0)
     private let state = Mutex(State())
 
-    init(whole bytes: [UInt8]) {
+    init(whole bytes: [UInt8], clock: any MonotonicClock) {
+        self.clock = clock
         capacity = Int64(bytes.count)
         add(bytes)
         complete()
     }
 
-    init(capacity: Int64, size: Int64?, after stored: FileSlice?, lease: (any PeerLease)?) async throws {
+    init(
+        capacity: Int64, size: Int64?, after stored: FileSlice?, lease: (any PeerLease)?,
+        clock: any MonotonicClock
+    ) async throws {
         self.capacity = capacity
-        state.withLock { ($0.size, $0.lease, $0.leaseExpiry) = (size, lease, .now + Self.leaseTimeout) }
+        self.clock = clock
+        state.withLock { state in
+            state.size = size
+            state.lease = lease
+            state.leaseExpiry = clock.now + Self.leaseTimeout
+        }
         guard let stored else { return }
         let piece = stored.count / PeerExchange.pieceLength
         let start = piece * PeerExchange.pieceLength
@@ -85,37 +92,54 @@ final class UnstoredBody: Sendable {
         state.withLock { if !$0.isReleased { ($0.references, $0.leaseExpiry) = (references, nil) } }
     }
 
+    /// Records that the neighbors have taken or refused the body.
+    func endHandover(taker: PeerName?) {
+        taken.fulfil(taker)
+        changes.update { $0 &+= 1 }
+    }
+
+    /// Waits up to `timeout` for the end of the handover, and returns the neighbor that took the body.
+    func taker(within timeout: Duration) async -> PeerName? {
+        try? await taken.value(until: clock.now + timeout, clock: clock)
+    }
+
     // MARK: the download
 
     /// Adds bytes, and waits until the window has room for more. Releases the body if it cannot continue.
     func append(_ bytes: some Collection<UInt8>) async -> Outcome {
         add(bytes)
-        var progress = ContinuousClock.now
         while true {
-            let (seen, start) = (changes.value, ContinuousClock.now)
-            if let outcome = state.withLock({ poll(&$0, silence: start - progress) }) {
+            let seen = changes.value
+            let start = clock.now
+            switch state.withLock({ nextStep(&$0, now: start) }) {
+            case .end(let outcome):
                 if outcome != .added { release() }
                 return outcome
+            case .wait(let timeout):
+                do {
+                    try await changes.wait(within: timeout, clock: clock) { $0 != seen }
+                } catch {
+                    release()
+                    return .abandoned
+                }
+                state.withLock { $0.timeouts.endWait(after: clock.now - start, timeout: timeout) }
             }
-            _ = try? await changes.wait(within: .milliseconds(50)) { $0 != seen }
-            if changes.value != seen { progress = .now }
-            state.withLock { $0.waited += .now - start }
         }
     }
 
-    /// Returns nil if the download has to wait.
-    private func poll(_ state: inout State, silence: Duration) -> Outcome? {
-        if state.isReleased { return .abandoned }
-        if state.leaseExpiry.map({ $0 < .now }) == true { state.lease = nil }
+    private func nextStep(_ state: inout State, now: ContinuousClock.Instant) -> Step {
+        if state.isReleased { return .end(.abandoned) }
+        if let expiry = state.leaseExpiry, expiry <= now { state.lease = nil }
         while state.end - Int64(state.oldest) * PeerExchange.pieceLength > capacity {
-            if state.advance() { continue }
-            if state.references.isEmpty || taken.current != nil && state.activeReaders.isEmpty {
-                return .abandoned
+            if state.advance(now: now) { continue }
+            if state.references.isEmpty || taken.current != nil && state.timeouts.activeReaders.isEmpty {
+                return .end(.abandoned)
             }
-            let allowed = Self.stallTimeout + .seconds(Double(state.end) / Self.leastRate)
-            return silence > Self.stallTimeout || state.waited > allowed ? .stalled : nil
+            guard let timeout = state.timeouts.beginWait(received: state.end) else { return .end(.stalled) }
+            guard state.lease != nil, let expiry = state.leaseExpiry else { return .wait(timeout) }
+            return .wait(min(timeout, expiry - now))
         }
-        return .added
+        return .end(.added)
     }
 
     private func add(_ bytes: some Collection<UInt8>) {
@@ -142,7 +166,7 @@ final class UnstoredBody: Sendable {
     /// Waits briefly for the neighbor if it alone can serve the body from now on. The client's next request may
     /// go there.
     func waitForNeighbor() async {
-        if state.withLock({ $0.hasAdvanced }) { try? await taken.value(within: Self.stallTimeout) }
+        if state.withLock({ $0.hasAdvanced }) { _ = await taker(within: HandoverTimeouts.stallTimeout) }
     }
 
     func waitForEnd() async { _ = try? await ended.value() }
@@ -160,8 +184,8 @@ final class UnstoredBody: Sendable {
     /// Returns the body as served to a peer, or nil if its beginning passed before the peer first asked.
     func served(to peer: NodeID, as reference: Reference) -> (any LocalBody)? {
         let isReader = state.withLock { state in
-            if !state.hasAdvanced, state.readers[peer] == nil { state.readers[peer] = .some(nil) }
-            return state.readers[peer] != nil && !state.isReleased
+            if !state.hasAdvanced { state.readers.insert(peer) }
+            return state.readers.contains(peer) && !state.isReleased
         }
         return isReader ? Served(body: self, peer: peer, reference: reference) : nil
     }
@@ -183,7 +207,7 @@ final class UnstoredBody: Sendable {
 
         func noteSent(_ range: Range<Int64>) {
             body.state.withLock { state in
-                state.readers[peer] = .now
+                state.timeouts.noteRead(by: peer)
                 let piece = Int(range.upperBound / PeerExchange.pieceLength) - 1
                 if range.upperBound % PeerExchange.pieceLength == 0, piece >= state.oldest {
                     state.sent[piece, default: []].insert(peer)
@@ -193,7 +217,7 @@ final class UnstoredBody: Sendable {
         }
 
         func waitForMore(than count: Int64, within timeout: Duration) async {
-            _ = try? await body.changes.wait(within: timeout) { _ in
+            _ = try? await body.changes.wait(within: timeout, clock: body.clock) { _ in
                 body.state.withLock { $0.end > count || $0.isComplete || $0.isReleased }
             }
         }

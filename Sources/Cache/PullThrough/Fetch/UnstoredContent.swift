@@ -11,14 +11,15 @@ package final class UnstoredContent: Sendable {
         /// Whether a neighbor has room for the content.
         func accepts(_ name: ReferenceName, size: Int64) -> Bool
         /// Has a neighbor fetch the content from this node, and returns when it has done so or none will.
-        func take(_ references: [Reference]) async
+        /// - Returns: the neighbor that took the content, if any.
+        func take(_ references: [Reference]) async -> PeerName?
     }
 
     private struct State {
         var recipient: (any Recipient)?
         var bodies: [UnstoredBody] = []
         /// Until this time, downloads are not handed over.
-        var pausedUntil = ContinuousClock.now
+        var pausedUntil: ContinuousClock.Instant?
     }
 
     private static let memoryLimit: Int64 = 32 << 20
@@ -32,14 +33,17 @@ package final class UnstoredContent: Sendable {
     /// How long no download is handed over after a neighbor has held one up.
     private static let pause = Duration.seconds(10)
 
+    private let clock: any MonotonicClock
     private let state = Mutex(State())
+
+    init(clock: any MonotonicClock) { self.clock = clock }
 
     package func setRecipient(_ recipient: (any Recipient)?) { state.withLock { $0.recipient = recipient } }
 
     /// Hands over a small object.
     package func handOver(_ bytes: [UInt8], as references: [Reference]) {
         guard let name = references.first?.name, !CopyTraffic.isReceiving else { return }
-        let body = UnstoredBody(whole: bytes)
+        let body = UnstoredBody(whole: bytes, clock: clock)
         guard admit(body, as: name, size: Int64(bytes.count)) else { return }
         offer(body, as: references, linger: Self.smallLinger)
     }
@@ -53,11 +57,14 @@ package final class UnstoredContent: Sendable {
         _ name: ReferenceName, size: Int64?, reference: Reference?, stored: FileSlice?,
         lease: (any PeerLease)?
     ) async -> UnstoredBody? {
-        guard state.withLock({ $0.recipient != nil && $0.pausedUntil <= .now }),
+        let now = clock.now
+        guard state.withLock({ $0.recipient != nil && $0.pausedUntil ?? now <= now }),
             reference != nil || size ?? 0 <= Self.wholeLimit
         else { return nil }
         let capacity = min(size ?? .max, reference == nil ? Self.wholeLimit : UnstoredBody.window)
-        guard let body = try? await UnstoredBody(capacity: capacity, size: size, after: stored, lease: lease),
+        guard
+            let body = try? await UnstoredBody(
+                capacity: capacity, size: size, after: stored, lease: lease, clock: clock),
             admit(body, as: name, size: size ?? 0)
         else { return nil }
         if let reference { offer(body, as: [reference]) }
@@ -68,7 +75,7 @@ package final class UnstoredContent: Sendable {
     /// - Returns: false if the handover was abandoned.
     func append(_ bytes: some Collection<UInt8>, to body: UnstoredBody) async -> Bool {
         let outcome = await body.append(bytes)
-        if outcome == .stalled { state.withLock { $0.pausedUntil = .now + Self.pause } }
+        if outcome == .stalled { state.withLock { $0.pausedUntil = clock.now + Self.pause } }
         return outcome == .added
     }
 
@@ -76,11 +83,10 @@ package final class UnstoredContent: Sendable {
     func offer(_ body: UnstoredBody, as references: [Reference], linger: Duration = linger) {
         body.publish(as: references)
         let recipient = state.withLock { $0.recipient }
-        Task.detached { [weak self] in
-            await recipient?.take(references)
-            body.taken.fulfil(())
+        Task.detached { [weak self, clock] in
+            body.endHandover(taker: await recipient?.take(references))
             await body.waitForEnd()
-            try? await Task.sleep(for: linger)
+            try? await clock.sleep(until: clock.now + linger, tolerance: nil)
             body.release()
             self?.state.withLock { $0.bodies.removeAll { $0 === body } }
         }
@@ -92,6 +98,12 @@ package final class UnstoredContent: Sendable {
             if let reference = body.references.first(where: isWanted) { return (reference, body) }
         }
         return nil
+    }
+
+    /// Waits up to `timeout` for the end of a body's handover.
+    /// - Returns: the neighbor that took the body; nil if none did in time, or at once if this node holds no such body.
+    func taker(of name: ReferenceName, within timeout: Duration) async -> PeerName? {
+        await find { $0.name == name }?.body.taker(within: timeout)
     }
 
     private func admit(_ body: UnstoredBody, as name: ReferenceName, size: Int64) -> Bool {

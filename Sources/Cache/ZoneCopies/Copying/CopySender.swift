@@ -17,6 +17,8 @@ struct CopySender: Sendable {
         var retry: ContinuousClock.Instant?
         /// The items that only a rollout or `[keep]` has fetched.
         var deferred: [ReferenceName] = []
+        /// A neighbor that took any of the items.
+        var taker: NodeID?
 
         fileprivate mutating func note(_ entry: CopyLedger.Entry?) {
             if let entry, entry.isRepeated { retry = min(retry ?? entry.retry, entry.retry) }
@@ -205,6 +207,7 @@ struct CopySender: Sendable {
             for ((neighbor, indices), outcomes) in zip(offers, results) {
                 for (index, outcome) in zip(indices, outcomes) {
                     placements[index].note(outcome)
+                    if outcome.counts { remainder.taker = neighbor.member.node }
                     let key = key(items[index].reference, neighbor)
                     remainder.note(
                         context.ledger.withLock { $0.note(outcome, of: key, for: reason, now: .now) })

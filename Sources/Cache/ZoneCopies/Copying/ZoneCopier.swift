@@ -89,9 +89,11 @@ package final class ZoneCopier: Sendable {
 
     /// Gets each of the references one copy at once, without reading the store. Returns when a neighbor has them
     /// or none takes them.
-    package func copyNow(_ references: [Reference]) async {
-        guard !context.receivers.isEmpty else { return }
-        _ = try? await sender.place(await sender.shortfall(of: references, for: .urgent), for: .urgent)
+    /// - Returns: a neighbor that took any of them.
+    package func copyNow(_ references: [Reference]) async -> PeerName? {
+        guard !context.receivers.isEmpty else { return nil }
+        let shortfall = await sender.shortfall(of: references, for: .urgent)
+        return (try? await sender.place(shortfall, for: .urgent))?.taker.map { PeerName($0) }
     }
 
     // MARK: events

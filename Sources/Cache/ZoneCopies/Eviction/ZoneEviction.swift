@@ -9,8 +9,9 @@ internal import Synchronization
 /// Makes a store evict in the order in which its zone can spare the content, and hands the content that it
 /// cannot keep over to its neighbors (Sources/Cache/copies.md).
 package final class ZoneEviction: Sendable {
-    /// Offers references to the neighbors at once, and returns when they have taken or refused them.
-    package typealias CopyNow = @Sendable ([Reference]) async -> Void
+    /// Offers references to the neighbors at once, and returns when they have taken or refused them. The result
+    /// is a neighbor that took any of them.
+    package typealias CopyNow = @Sendable ([Reference]) async -> PeerName?
 
     private struct State {
         var copyNow: CopyNow?
@@ -147,7 +148,7 @@ extension ZoneEviction: EvictionAdvisor {
         if !urgent.isEmpty, state.withLock({ $0.pausedUntil <= .now }) {
             let done = OneShot<Void>()
             Task {
-                await take(urgent.flatMap(\.references))
+                _ = await take(urgent.flatMap(\.references))
                 done.fulfil(())
             }
             try? await done.value(within: Self.handoverTimeout)
@@ -160,7 +161,7 @@ extension ZoneEviction: EvictionAdvisor {
         let next = try await nextOnlyCopies(duplicates, downTo: duplicates.round.target)
         if !next.isEmpty, !state.withLock({ exchange(&$0.isHandingOverAhead, with: true) }) {
             Task {
-                await take(next.flatMap(\.references))
+                _ = await take(next.flatMap(\.references))
                 state.withLock { $0.isHandingOverAhead = false }
             }
         }
@@ -203,7 +204,7 @@ extension ZoneEviction: UnstoredContent.Recipient {
         view.names.kind(of: name) != .own && max(size, 1) <= largestRoom
     }
 
-    package func take(_ references: [Reference]) async {
+    package func take(_ references: [Reference]) async -> PeerName? {
         await state.withLock { $0.copyNow }?(keys.shared(references))
     }
 }
