@@ -1,5 +1,6 @@
 import Gossip
 import PeerExchange
+import Support
 import Testing
 
 @Suite("Link request scheduling") struct LinkWindowsTests {
@@ -7,7 +8,7 @@ import Testing
 
     @Test(.timeLimit(.minutes(1)))
     func fullyReceivedPieceIsNotBlockedByLaterWaiters() async throws {
-        let (links, body) = (LinkWindows(), Body())
+        let (links, body) = (LinkWindows(clock: ContinuousClock()), Body())
         let peer = try #require(NodeID(bytes: [UInt8](repeating: 1, count: 32)))
         let first = links.begin(of: ObjectIdentifier(body), at: peer)
         let second = links.begin(of: ObjectIdentifier(body), at: peer)

@@ -201,7 +201,7 @@ import Testing
                 peers.ask, found: try peers.found(list[0].key, list[0].fault, from: 0), first: nodes[0],
                 holders: holders, caller: peers,
                 pieceLists: PieceListStore(credentials: credentials),
-                cluster: credentials.cluster, timeout: Self.timeout,
+                cluster: credentials.cluster, timeout: Self.timeout, clock: ContinuousClock(),
                 observe: { _, _ in shown.withLock { $0 = $0 ?? ArrivingBytes.current?.read(0..<1000) } },
                 penalize: { node, _ in _ = blamed.withLock { $0.insert(node) } }))
         let folder = NSTemporaryDirectory() + "edgenode-transfer-" + UUID().uuidString

@@ -25,7 +25,8 @@ import Testing
         for number in 0..<4 as Range<UInt64> {
             let id = InventoryID(rawValue: number)
             // Nobody has granted it yet, so what the other learns comes from renewals.
-            var lease: UpstreamLease? = UpstreamLease(id, gossip: one.gossip, every: .milliseconds(20))
+            var lease: UpstreamLease? = UpstreamLease(
+                id, gossip: one.gossip, every: .milliseconds(20), clock: ContinuousClock())
             try await waitUntil { await isCached(id, by: one, as: two) }
             #expect(await two.gossip.ask(id, wantsLease: true).lease == .leased(by: one.id))
             #expect(lease?.isLost == false)
@@ -47,9 +48,16 @@ import Testing
                 if case .granted = answer.lease { return answer.isFirstOwner }
                 return false
             }
-            let kept = UpstreamLease(id, gossip: two.gossip, every: .milliseconds(200))
-            let late = UpstreamLease(id, gossip: one.gossip, every: .milliseconds(20))
-            try await waitUntil { late.isLost }
+            let kept = UpstreamLease(
+                id, gossip: two.gossip, every: .milliseconds(200), clock: ContinuousClock())
+            let late = UpstreamLease(
+                id, gossip: one.gossip, every: .milliseconds(20), clock: ContinuousClock())
+            let (before, after) = (OneShot<Void>(), OneShot<Void>())
+            late.onLoss { before.fulfil(()) }
+            try await before.value()
+            #expect(late.isLost)
+            late.onLoss { after.fulfil(()) }
+            #expect(after.current != nil)
             #expect(!kept.isLost)
             #expect(await isCached(id, by: two, as: one))
         }

@@ -175,11 +175,14 @@ package enum PeerChoice: Sendable {
 package protocol PeerLease: AnyObject, Sendable {
     /// Whether the lease has since been granted to another node.
     var isLost: Bool { get }
+    /// Calls `handler` once, as soon as the lease is lost. The handler must not retain the lease.
+    func onLoss(_ handler: @escaping @Sendable () -> Void)
     /// Records the size under which other zones can follow this node, or nil if they cannot.
     func offer(size: Int64?)
 }
 
 extension PeerLease {
+    package func onLoss(_ handler: @escaping @Sendable () -> Void) {}
     package func offer(size: Int64?) {}
 }
 
@@ -206,14 +209,16 @@ package protocol PeerBody: Sendable {
     func run(into ingest: Ingest, reading: @escaping @Sendable () -> Int64) async throws
 
     /// Returns a reader of the bytes from `offset`, or nil if the peers cannot send them in order.
-    func orderedReader(from offset: Int64) -> OrderedReader?
+    /// - Parameter end: the offset at which to stop, or nil for the end of the body.
+    func orderedReader(from offset: Int64, to end: Int64?) -> OrderedReader?
 }
 
 extension PeerBody {
     package var remoteHolder: PeerName? { nil }
     package var estimate: SourceEstimate? { nil }
     package var following: PeerNetwork.Following? { nil }
-    package func orderedReader(from offset: Int64) -> OrderedReader? { nil }
+    package func orderedReader(from offset: Int64, to end: Int64?) -> OrderedReader? { nil }
+    package func orderedReader(from offset: Int64) -> OrderedReader? { orderedReader(from: offset, to: nil) }
 }
 
 /// The result of resolving a mutable name through peers.

@@ -167,5 +167,7 @@ private struct NetworkBody: PeerBody {
         try await transfer.run(into: ingest, reading: reading)
     }
 
-    func orderedReader(from offset: Int64) -> OrderedReader? { transfer.orderedReader(from: offset) }
+    func orderedReader(from offset: Int64, to end: Int64?) -> OrderedReader? {
+        transfer.orderedReader(from: offset, to: end)
+    }
 }

@@ -204,7 +204,7 @@ package final class SiteSurvey: Sendable {
     }
 
     /// - Parameter roles: nil outside a cluster.
-    private static func member(_ name: String, _ roles: Roles?, in gossip: GossipService?)
+    private static func member(_ name: String, _ roles: Roles?, in gossip: (any PeerDirectory)?)
         -> OfflineRule.Member
     {
         let neighborCount = gossip?.soleNeighbor == nil ? 2 : 1

@@ -1,7 +1,7 @@
 internal import ChunkStore
 package import Gossip
 package import Logging
-internal import Support
+package import Support
 internal import Synchronization
 
 /// Serves peers' content requests from this node's local content.
@@ -14,13 +14,13 @@ package final class ContentServer: Sendable {
     private let revocations: RevocationAge?
     private let services: PeerServices
     private let running = Mutex(0)
-    private let desk = TunneledRequestQueue()
+    private let desk: TunneledRequestQueue
     private let logger: Logger
 
     package init(
         content: any LocalContent, pieceLists: PieceListStore, credentials: ClusterCredentials,
         limits: SessionLimits, services: PeerServices = PeerServices(),
-        revocations: RevocationAge? = nil, logger: Logger
+        revocations: RevocationAge? = nil, clock: any MonotonicClock = ContinuousClock(), logger: Logger
     ) {
         self.services = services
         self.revocations = revocations
@@ -28,7 +28,8 @@ package final class ContentServer: Sendable {
         self.pieceLists = pieceLists
         self.credentials = credentials
         streamsAtOnce = limits.streamsAtOnce
-        pace = UploadRateLimiter(rate: limits.uploadRate)
+        pace = UploadRateLimiter(rate: limits.uploadRate, clock: clock)
+        desk = TunneledRequestQueue(clock: clock)
         self.logger = logger
     }
 
@@ -159,19 +160,24 @@ package final class ContentServer: Sendable {
 /// Limits the upload rate to peers.
 final class UploadRateLimiter: Sendable {
     private let rate: Int64
-    private let next = Mutex(ContinuousClock.now)
+    private let next: Mutex<ContinuousClock.Instant>
+    private let clock: any MonotonicClock
 
     /// - Parameter rate: bytes per second; 0 means unlimited.
-    init(rate: Int64) { self.rate = rate }
+    init(rate: Int64, clock: any MonotonicClock) {
+        self.rate = rate
+        self.clock = clock
+        next = Mutex(clock.now)
+    }
 
     /// Waits until `count` bytes may be sent.
     func waitToSend(_ count: Int) async {
         guard rate > 0 else { return }
         let turn = next.withLock { next in
-            let start = max(next, .now)
+            let start = max(next, clock.now)
             next = start + .seconds(Double(count) / Double(rate))
             return start
         }
-        try? await Task.sleep(until: turn)
+        try? await clock.sleep(until: turn, tolerance: nil)
     }
 }

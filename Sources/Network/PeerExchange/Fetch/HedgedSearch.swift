@@ -4,7 +4,7 @@ internal import Support
 
 /// Asks members in order, without letting a slow or silent one delay the rest: the next member is asked when the
 /// previous one has answered in vain, or is late.
-struct HedgedSearch<Answer: Sendable> {
+struct HedgedSearch<Answer: Sendable>: Sendable {
     private enum Event: Sendable {
         case answer(Answer, position: Int)
         /// The member at this position has answered a ping.
@@ -23,6 +23,7 @@ struct HedgedSearch<Answer: Sendable> {
     let grace: Duration
     /// Returns whether a member answers a ping. Nil if answers need no work, so that a late one shows a slow link.
     let ping: (@Sendable (NodeID) async -> Bool)?
+    let clock: any MonotonicClock
     let ask: @Sendable (NodeID) async -> Answer
 
     /// Passes the answers to `accept` as they arrive, until it returns a value.
@@ -38,14 +39,14 @@ struct HedgedSearch<Answer: Sendable> {
             var alive: Set<Int> = []
             var asksNext = true
             // Most searches have ended by then.
-            if ping != nil { group.addTask { await Self.event(.slowStart, after: .milliseconds(10)) } }
+            if ping != nil { group.addTask { await self.event(.slowStart, after: .milliseconds(10)) } }
             while answered < nodes.count, !Task.isCancelled {
                 if asksNext, asked < nodes.count {
                     let (position, delay) = (
                         asked, (members[asked].roundTrip ?? .zero) * 2 + grace * (1 << asked)
                     )
                     group.addTask { .answer(await ask(nodes[position]), position: position) }
-                    group.addTask { await Self.event(.late(position, isFinal: false), after: delay) }
+                    group.addTask { await self.event(.late(position, isFinal: false), after: delay) }
                     asked += 1
                 }
                 asksNext = false
@@ -56,7 +57,7 @@ struct HedgedSearch<Answer: Sendable> {
                     asksNext = position == asked - 1
                 case .late(let position, false) where alive.contains(position):
                     group.addTask {
-                        await Self.event(.late(position, isFinal: true), after: Self.workingTime)
+                        await self.event(.late(position, isFinal: true), after: Self.workingTime)
                     }
                 case .late(let position, _): asksNext = position == asked - 1
                 case .slowStart:
@@ -73,7 +74,7 @@ struct HedgedSearch<Answer: Sendable> {
         }
     }
 
-    private static func event(_ event: Event, after delay: Duration) async -> Event {
-        (try? await Task.sleep(for: delay)) == nil ? .nothing : event
+    private func event(_ event: Event, after delay: Duration) async -> Event {
+        (try? await clock.sleep(for: delay)) == nil ? .nothing : event
     }
 }

@@ -1,4 +1,5 @@
 package import Gossip
+package import Support
 internal import Synchronization
 
 /// Queues the requests that exceed the `LinkWindow` of a member across the WAN. Bodies are served
@@ -49,9 +50,9 @@ package final class LinkWindows: Sendable {
         }
 
         /// Dequeues all waiters that can proceed.
-        mutating func admit() -> [(Waiter, LinkWindow.Query)] {
+        mutating func admit(now: LinkWindow.Instant) -> [(Waiter, LinkWindow.Query)] {
             var ready: [(Waiter, LinkWindow.Query)] = []
-            while let next = next() { ready.append((next, window.ask(for: next.count, now: .now))) }
+            while let next = next() { ready.append((next, window.ask(for: next.count, now: now))) }
             return ready
         }
 
@@ -64,8 +65,9 @@ package final class LinkWindows: Sendable {
     }
 
     private let state = Mutex(State())
+    private let clock: any MonotonicClock
 
-    package init() {}
+    package init(clock: any MonotonicClock) { self.clock = clock }
 
     /// Registers a piece that is about to be requested. The caller must call `asked` afterwards.
     package func begin(of body: ObjectIdentifier?, at peer: NodeID) -> Piece {
@@ -94,10 +96,12 @@ package final class LinkWindows: Sendable {
                 let ready = state.withLock { state -> [(Waiter, LinkWindow.Query)] in
                     var link = state.links[peer, default: Link()]
                     defer { state.links[peer] = link }
-                    guard !Task.isCancelled else { return [(waiter, link.window.ask(for: count, now: .now))] }
+                    guard !Task.isCancelled else {
+                        return [(waiter, link.window.ask(for: count, now: clock.now))]
+                    }
                     // The existing waiters may be queued behind this piece.
                     link.waiters.append(waiter)
-                    return link.admit()
+                    return link.admit(now: clock.now)
                 }
                 for (waiter, question) in ready { waiter.continuation.resume(returning: question) }
             }
@@ -106,7 +110,7 @@ package final class LinkWindows: Sendable {
                 guard var link = state.links[peer],
                     let location = link.waiters.firstIndex(where: { $0.piece.number == piece.number })
                 else { return nil }
-                let ready = (link.waiters.remove(at: location), link.window.ask(for: count, now: .now))
+                let ready = (link.waiters.remove(at: location), link.window.ask(for: count, now: clock.now))
                 state.links[peer] = link
                 return ready
             }
@@ -117,7 +121,11 @@ package final class LinkWindows: Sendable {
     /// - Parameter isAnswered: whether the bytes arrived.
     package func end(_ question: LinkWindow.Query, at peer: NodeID, isAnswered: Bool) {
         change(peer) { link in
-            if isAnswered { link.window.answered(question, now: .now) } else { link.window.failed(question) }
+            if isAnswered {
+                link.window.answered(question, now: clock.now)
+            } else {
+                link.window.failed(question)
+            }
         }
     }
 
@@ -126,7 +134,7 @@ package final class LinkWindows: Sendable {
         let ready = state.withLock { state -> [(Waiter, LinkWindow.Query)] in
             guard var link = state.links[peer] else { return [] }
             body(&link)
-            let ready = link.admit()
+            let ready = link.admit(now: clock.now)
             state.links[peer] = link
             return ready
         }

@@ -9,18 +9,22 @@ package struct OrderedReader: Sendable {
 
     private let ask: ContentRequest
     private let transfer: TransferKey
+    private let size: Int64
     private var unread: Range<Int64>
     /// The peers that have not failed yet, the soonest first.
     private var nodes: ArraySlice<NodeID>
     private let caller: any PeerCaller
     private let timeout: PeerTransfer.Timeouts
+    private let clock: any MonotonicClock
     private var needsTrial: Bool
 
     /// - Parameter isOrderKnown: whether to read from the first peer without comparing it with the others.
     init(
-        _ ask: ContentRequest, _ transfer: TransferKey, range: Range<Int64>, nodes: [NodeID],
-        isOrderKnown: Bool, caller: any PeerCaller, timeout: PeerTransfer.Timeouts
+        _ ask: ContentRequest, _ transfer: TransferKey, size: Int64, range: Range<Int64>, nodes: [NodeID],
+        isOrderKnown: Bool, caller: any PeerCaller, timeout: PeerTransfer.Timeouts, clock: any MonotonicClock
     ) {
+        self.size = size
+        self.clock = clock
         needsTrial = !isOrderKnown && nodes.count > 1 && range.count > 2 * Self.trialSize
         (self.ask, self.transfer, unread, self.nodes) = (ask, transfer, range, nodes[...])
         (self.caller, self.timeout) = (caller, timeout)
@@ -29,11 +33,11 @@ package struct OrderedReader: Sendable {
     /// The peer that has sent the last bytes.
     package var sender: NodeID? { nodes.first }
 
-    /// Returns the bytes up to the end of the next piece, or nil at the end of the body.
+    /// Returns the bytes up to the end of the next piece, or nil at the end of the range.
     package mutating func next() async throws(PeerTransferFailure) -> [UInt8]? {
         guard !unread.isEmpty else { return nil }
         let piece = Int(unread.lowerBound / PeerExchange.pieceLength)
-        let range = PieceList.range(of: piece, size: unread.upperBound).clamped(to: unread)
+        let range = PieceList.range(of: piece, size: size).clamped(to: unread)
         if needsTrial {
             needsTrial = false
             if let (node, bytes) = await race(
@@ -76,17 +80,19 @@ package struct OrderedReader: Sendable {
 
     /// Waits for the range while the peer's own download of the body makes progress.
     private func read(_ range: Range<Int64>, at node: NodeID) async -> [UInt8]? {
-        var (known, deadline) = (Int64(0), ContinuousClock.now + timeout.feeding)
-        while .now < deadline, !Task.isCancelled {
+        var (known, deadline) = (Int64(0), clock.now + timeout.feeding)
+        while clock.now < deadline, !Task.isCancelled {
             let request = PeerRequest.bytes(ask, transfer, range)
-            switch try? await caller.callWithRetries(request, of: node, within: .piece(timeout.piece)) {
+            switch try? await caller.callWithRetries(
+                request, of: node, within: .piece(timeout.piece), clock: clock)
+            {
             case .ok(let bytes)?: return bytes.count == range.count ? bytes : nil
             case .notCached?: break
             default: return nil
             }
             guard let present = await presentBytes(at: node, beyond: known) else { return nil }
-            if present > known { (known, deadline) = (present, .now + timeout.feeding) }
-            try? await Task.sleep(for: .milliseconds(5))
+            if present > known { (known, deadline) = (present, clock.now + timeout.feeding) }
+            try? await clock.sleep(for: .milliseconds(5))
         }
         return nil
     }
@@ -94,7 +100,7 @@ package struct OrderedReader: Sendable {
     /// Returns the number of bytes that the peer has, or nil if it will get no more.
     private func presentBytes(at node: NodeID, beyond known: Int64) async -> Int64? {
         let request = PeerRequest.find(
-            ask, knownBytes: known, knownPieces: PieceList.pieceCount(of: unread.upperBound),
+            ask, knownBytes: known, knownPieces: PieceList.pieceCount(of: size),
             timeout: UInt32(timeout.poll / .milliseconds(1)), wantsBytes: false)
         let reply = try? await caller.call(request, of: node, within: .small(timeout.answer + timeout.poll))
         guard case .ok(let encoded)? = reply, let found = try? FindResponse(parsing: encoded),

@@ -14,6 +14,7 @@ package struct PartialTransfer: Sendable {
     package let offered: PartialRanges
     fileprivate let content: ContentRequest
     fileprivate let caller: any PeerCaller
+    fileprivate let clock: any MonotonicClock
 
     /// Returns the number of offered bytes outside the ranges in `present`.
     package func count(beyond present: [Range<Int64>]) -> Int64 {
@@ -72,12 +73,13 @@ package struct PartialTransfer: Sendable {
     }
 
     private func copy(_ range: Range<Int64>, into ingest: Ingest) async -> Outcome {
-        let start = ContinuousClock.now
+        let start = clock.now
         let request = PeerRequest.service(.partials, PartialRequest(.read(range), of: content).encoded)
-        switch try? await caller.callWithRetries(request, of: node, within: .piece(.seconds(3))) {
+        switch try? await caller.callWithRetries(request, of: node, within: .piece(.seconds(3)), clock: clock)
+        {
         case .ok(let bytes)? where bytes.count == range.count:
             do { try await ingest.write(bytes, at: range.lowerBound) } catch { return .failed }
-            return .written(after: .now - start)
+            return .written(after: clock.now - start)
         case .notCached?: return .refused
         default: return .failed
         }
@@ -113,12 +115,13 @@ extension PeerNetwork {
         let holders = await gossip.standings(ofHolders: id).filter { $0.isNeighbor && !$0.isDemoted }
         let ranked = meter.ranking.rank(holders.map(meter.estimate(of:)), for: PeerExchange.pieceLength)
         let calls = ranked.prefix(SourceSelection.askedLimit).map { estimate in
-            Task { [caller] () -> PartialTransfer? in
+            Task { [caller, clock] () -> PartialTransfer? in
                 guard let node = estimate.id.node,
                     let offered = await caller.partialRanges(of: content, at: node)
                 else { return nil }
                 return PartialTransfer(
-                    node: node, estimate: estimate, offered: offered, content: content, caller: caller)
+                    node: node, estimate: estimate, offered: offered, content: content, caller: caller,
+                    clock: clock)
             }
         }
         var found: [PartialTransfer] = []

@@ -13,7 +13,7 @@ extension PeerNetwork {
         _ range: Range<Int64>, of digest: Digest, under name: ReferenceName, at node: NodeID
     ) async throws(PeerFailure) -> PeerReply {
         let request = ContentRequest(.blob(digest), under: name)
-        let deadline = ContinuousClock.now + Self.arrivalTimeout
+        let deadline = clock.now + Self.arrivalTimeout
         var mayArrive = true
         while true {
             let reply = try await caller.call(
@@ -23,7 +23,7 @@ extension PeerNetwork {
             case .notCached where mayArrive: mayArrive = try await isIncomplete(request, at: node)
             default: return reply
             }
-            guard ContinuousClock.now < deadline, (try? await Task.sleep(for: .milliseconds(50))) != nil
+            guard clock.now < deadline, (try? await clock.sleep(for: .milliseconds(50))) != nil
             else { throw .timedOut }
         }
     }

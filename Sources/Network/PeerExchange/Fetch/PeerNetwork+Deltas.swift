@@ -18,6 +18,7 @@ extension PeerNetwork {
     package func callDelta(_ request: [UInt8], at node: NodeID, silence: Duration) async throws(PeerFailure)
         -> PeerReply
     {
-        try await caller.callWithRetries(.layerDelta(request), of: node, within: .piece(silence))
+        try await caller.callWithRetries(
+            .layerDelta(request), of: node, within: .piece(silence), clock: clock)
     }
 }

@@ -42,7 +42,7 @@ extension PeerNetwork {
         let search = HedgedSearch(
             members: Array(members.prefix(SourceSelection.askedLimit)),
             grace: isCostly ? Self.answerWithin : .milliseconds(wantsBytes ? 50 : 20),
-            ping: wantsBytes ? nil : ping
+            ping: wantsBytes ? nil : ping, clock: clock
         ) { await self.find(request, at: $0, wantsBytes: wantsBytes) }
         let result: SearchTarget<Value>? = await search.first { answer, node in
             switch answer {
@@ -89,7 +89,7 @@ extension PeerNetwork {
             let range = start..<min(size, start + PeerExchange.pieceLength)
             guard
                 case .ok(let part)? = try? await caller.callWithRetries(
-                    .bytes(request, transfer, range), of: node, within: .piece(.seconds(3))),
+                    .bytes(request, transfer, range), of: node, within: .piece(.seconds(3)), clock: clock),
                 Int64(part.count) == range.upperBound - range.lowerBound
             else {
                 gossip.observed(node, .failed)
@@ -118,7 +118,7 @@ extension PeerNetwork {
             let timeout = CallTimeout.small(Self.answerWithin)
             let reply =
                 wantsBytes
-                ? try await caller.callWithRetries(request, of: node, within: timeout)
+                ? try await caller.callWithRetries(request, of: node, within: timeout, clock: clock)
                 : try await caller.call(request, of: node, within: timeout)
             switch reply {
             case .ok(let encoded):
@@ -200,7 +200,7 @@ extension PeerNetwork {
             return PeerTransfer(
                 request, found: found, first: node, holders: holders,
                 caller: caller,
-                pieceLists: pieceLists, cluster: gossip.credentials.cluster,
+                pieceLists: pieceLists, cluster: gossip.credentials.cluster, clock: clock,
                 observe: { [gossip] node, observation in gossip.observed(node, observation) },
                 penalize: { [weak self] node, what in self?.sentBadData(node, what: what) })
         }

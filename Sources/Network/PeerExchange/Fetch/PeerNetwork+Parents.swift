@@ -1,4 +1,5 @@
 package import Gossip
+internal import Support
 
 extension PeerNetwork {
     /// Tunnels a request to the nearest parent and returns its response.
@@ -14,7 +15,7 @@ extension PeerNetwork {
             of: parents.map(\.node), unreachable: unreachable, nearest: await gossip.nearest())
         {
             do throws(PeerFailure) {
-                return (try await tunnel(request, at: node, until: .now + timeout), node)
+                return (try await tunnel(request, at: node, until: clock.now + timeout), node)
             } catch {
                 failure = error
             }
@@ -39,8 +40,8 @@ extension PeerNetwork {
             case .ok(let bytes):
                 do { return try TunneledResponse(parsing: bytes) } catch { throw .malformed("\(error)") }
             case .busy(let pause):
-                guard ContinuousClock.now < deadline, !Task.isCancelled else { throw .timedOut }
-                try? await Task.sleep(for: .milliseconds(Int64(min(pause, 5000))))
+                guard clock.now < deadline, !Task.isCancelled else { throw .timedOut }
+                try? await clock.sleep(for: .milliseconds(Int64(min(pause, 5000))))
             case .notCached, .unsupported:
                 throw .refused(
                     "the peer does not fetch from upstream for other nodes; check its cluster.parent")

@@ -115,7 +115,7 @@ extension PeerNetwork {
         var event = SourceSelection.Event.start
         var hasClaimed = false
         while !Task.isCancelled {
-            switch plan.next(event, now: .now) {
+            switch plan.next(event, now: clock.now) {
             case .find(let offered):
                 let nodes = offered.filter { suppliers?.contains($0) ?? true }
                 // Waiting for a lease holder is pointless if its content would not be accepted.
@@ -131,7 +131,9 @@ extension PeerNetwork {
                 }
             case .askOwners(let suspected):
                 let answer = await gossip.ask(id, wantsLease: true, suspecting: suspected)
-                if case .granted = answer.lease { result.lease = UpstreamLease(id, gossip: gossip) }
+                if case .granted = answer.lease {
+                    result.lease = UpstreamLease(id, gossip: gossip, clock: clock)
+                }
                 event = .owners(answer.lease, others: answer.fetchers + answer.holders)
                 if case .leased = answer.lease, !search.children.isEmpty {
                     // The holder and its followers wait for this node.
@@ -158,7 +160,7 @@ extension PeerNetwork {
                 }
                 event = .zones(result.fetchers)
             case .wait(let pause):
-                try? await Task.sleep(for: pause)
+                try? await clock.sleep(for: pause)
                 event = .done
             case .upstream: return result
             }
@@ -174,7 +176,8 @@ extension PeerNetwork {
         // Content that is requested under a name is served only by nodes that fetch it under that name.
         let id = id(of: request.under.map { ContentRequest(.reference($0)) } ?? request)
         let cluster = await leases.claim(
-            id, wanted, missing: search.missing, hasHolders: ranked.contains { $0.kind == .otherZone })
+            id, wanted, missing: search.missing, hasHolders: ranked.contains { $0.kind == .otherZone },
+            onSuperseded: { [weak lease] in lease?.reportLoss() })
         lease.cluster.withLock { $0 = cluster }
     }
 

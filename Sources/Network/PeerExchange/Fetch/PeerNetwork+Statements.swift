@@ -15,7 +15,8 @@ extension PeerNetwork {
     {
         guard revocations?.isRecent ?? true else { return .some(nil) }
         let request = PeerRequest.service(.statements, StatementRequest.ask(name).encoded)
-        switch try? await caller.callWithRetries(request, of: node, within: .small(.seconds(1))) {
+        switch try? await caller.callWithRetries(request, of: node, within: .small(.seconds(1)), clock: clock)
+        {
         case nil: return nil
         case .ok(let bytes):
             do { return try NameStatement(parsing: bytes, about: name) } catch {
@@ -97,7 +98,7 @@ extension PeerNetwork {
             for node in nodes {
                 group.addTask {
                     let reply = try? await self.caller.callWithRetries(
-                        .statement(name), of: node, within: .small(.seconds(1)))
+                        .statement(name), of: node, within: .small(.seconds(1)), clock: self.clock)
                     guard case .ok(let bytes)? = reply else { return reply.map { _ in (node, nil) } }
                     let statement = SignedStatement(bytes, by: node, about: name, in: cluster)
                     if statement == nil {

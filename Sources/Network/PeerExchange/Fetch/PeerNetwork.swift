@@ -1,7 +1,7 @@
 internal import ChunkStore
 package import Gossip
 package import Logging
-internal import Support
+package import Support
 
 /// The interface through which the rest of the program uses peers: it locates content, follows their
 /// downloads and collects their statements.
@@ -13,7 +13,8 @@ package final class PeerNetwork: Sendable {
         package let peer: NodeID
     }
 
-    package let gossip: GossipService
+    package let gossip: any PeerDirectory
+    package let clock: any MonotonicClock
     package let counters: ExchangeCounters
     package let services = PeerServices()
     let caller: any PeerCaller
@@ -24,13 +25,17 @@ package final class PeerNetwork: Sendable {
     let leases: ClusterLeases
 
     package init(
-        gossip: GossipService, caller: any PeerCaller, pieceLists: PieceListStore, counters: ExchangeCounters,
-        meter: SourceMeter = SourceMeter(), revocations: RevocationAge? = nil, logger: Logger
+        gossip: any PeerDirectory, caller: any PeerCaller, pieceLists: PieceListStore,
+        counters: ExchangeCounters,
+        meter: SourceMeter? = nil, revocations: RevocationAge? = nil,
+        clock: any MonotonicClock = ContinuousClock(), logger: Logger
     ) {
+        let meter = meter ?? SourceMeter(clock: clock)
+        self.clock = clock
         (self.meter, self.revocations) = (meter, revocations)
         (self.gossip, self.caller, self.pieceLists) = (gossip, caller, pieceLists)
         (self.counters, self.logger) = (counters, logger)
-        leases = ClusterLeases(gossip: gossip, caller: caller) { meter.isLinkMetered }
+        leases = ClusterLeases(gossip: gossip, caller: caller, clock: clock) { meter.isLinkMetered }
         services.handle(.leases) { [owner = leases.owner] in await owner.answer($0, from: $1) }
     }
 

@@ -1,7 +1,7 @@
 package import ChunkStore
 package import FetchPlanning
 package import Gossip
-internal import Support
+package import Support
 internal import Synchronization
 
 /// Downloads one body from peers: runs the fetch plan, verifies each piece against the signed piece list, and
@@ -83,6 +83,7 @@ package final class PeerTransfer: Sendable {
     private let pieceLists: PieceListStore
     private let cluster: ClusterID
     let timeout: Timeouts
+    let clock: any MonotonicClock
     let observe: @Sendable (NodeID, PeerObservation) -> Void
     private let penalize: @Sendable (NodeID, String) -> Void
     /// The peer that supplies the piece list, and the number of digests received from it.
@@ -95,7 +96,7 @@ package final class PeerTransfer: Sendable {
         _ request: ContentRequest, found: FindResponse, first: NodeID, holders: Holders,
         caller: any PeerCaller,
         pieceLists: PieceListStore,
-        cluster: ClusterID, timeout: Timeouts = Timeouts(),
+        cluster: ClusterID, timeout: Timeouts = Timeouts(), clock: any MonotonicClock,
         observe: @escaping @Sendable (NodeID, PeerObservation) -> Void,
         penalize: @escaping @Sendable (NodeID, String) -> Void
     ) {
@@ -120,6 +121,7 @@ package final class PeerTransfer: Sendable {
         // stall, it changes its source itself.
         if found.isFed, case .peers = found.metadata.origin { timeout.feeding *= 8 }
         self.timeout = timeout
+        self.clock = clock
         self.observe = observe
         self.penalize = penalize
         list = Mutex((first, 0))
@@ -151,32 +153,35 @@ package final class PeerTransfer: Sendable {
             group.addTask {
                 // Only a second peer can make up for a late response.
                 let interval = Duration.milliseconds(self.starters.count > 1 ? 20 : 50)
-                await PeriodicTask.run(every: interval, starting: .afterInterval) { inbox.yield(.tick) }
+                await PeriodicTask.run(every: interval, starting: .afterInterval, clock: self.clock) {
+                    inbox.yield(.tick)
+                }
             }
             try await processEvents(events, inbox, ingest, reading, &group)
         }
     }
 
     /// Returns a reader for a node that cannot store the body.
-    package func orderedReader(from offset: Int64) -> OrderedReader {
+    /// - Parameter end: the offset at which to stop, or nil for the end of the body.
+    package func orderedReader(from offset: Int64, to end: Int64? = nil) -> OrderedReader {
         var nodes = holders.ranked.prefix(4).compactMap(\.id.node)
         if let first = starters.first?.id.node, !nodes.contains(first) { nodes.append(first) }
         let isOrderKnown = holders.ranked.first.map {
             $0.rate ?? 0 >= 12_500_000 || $0.kind != .neighbor && holders.ranking.savesBytes
         }
         return OrderedReader(
-            ask, transfer, range: offset..<max(offset, size), nodes: nodes,
+            ask, transfer, size: size, range: offset..<max(offset, min(end ?? size, size)), nodes: nodes,
             isOrderKnown: isOrderKnown ?? true,
             caller: caller,
-            timeout: timeout)
+            timeout: timeout, clock: clock)
     }
 
     private func processEvents(
         _ events: AsyncStream<Event>, _ inbox: AsyncStream<Event>.Continuation, _ ingest: Ingest,
         _ reading: @Sendable () -> Int64, _ group: inout ThrowingTaskGroup<Void, any Error>
     ) async throws {
-        let start = ContinuousClock.now
-        var now: GossipTime { GossipTime() + (ContinuousClock.now - start) }
+        let start = clock.now
+        var now: GossipTime { GossipTime() + (clock.now - start) }
         var rng = GossipRandom()
         let present = ingest.present
         var course = PeerTransferState(
@@ -250,7 +255,7 @@ package final class PeerTransfer: Sendable {
     /// Asks for further peers while the transfer runs.
     private func recruit(_ inbox: AsyncStream<Event>.Continuation) async {
         var known = starters.compactMap(\.id.node)
-        while (try? await Task.sleep(for: .seconds(1))) != nil {
+        while (try? await clock.sleep(for: .seconds(1))) != nil {
             for holder in await holders.more?(known) ?? [] {
                 guard let node = holder.id.node, !known.contains(node) else { continue }
                 known.append(node)
@@ -291,7 +296,7 @@ package final class PeerTransfer: Sendable {
     private func follow(_ node: NodeID, known found: FindResponse?, _ inbox: AsyncStream<Event>.Continuation)
         async
     {
-        let start = ContinuousClock.now
+        let start = clock.now
         let isRegular = holders.ranked.prefix(ReserveSource.regularCount).contains { $0.id.node == node }
         var reserve = isRegular || !caller.isNear(node) ? nil : ReserveSource()
         var isWhole = false
@@ -299,7 +304,7 @@ package final class PeerTransfer: Sendable {
             var found = found
             if !found.isComplete {
                 found.present =
-                    reserve?.delayed(found.present, now: GossipTime() + (.now - start)) ?? found.present
+                    reserve?.delayed(found.present, now: GossipTime() + (clock.now - start)) ?? found.present
             }
             isWhole = found.isComplete || found.present == [0..<size]
             inbox.yield(.found(node, found))
@@ -319,7 +324,7 @@ package final class PeerTransfer: Sendable {
             if isWhole, !wantsList {
                 // This peer may have to supply the list later, if the supplier drops out or its list is
                 // withdrawn.
-                try? await Task.sleep(for: .milliseconds(50))
+                try? await clock.sleep(for: .milliseconds(50))
                 continue
             }
             do throws(PeerFailure) {
@@ -327,7 +332,7 @@ package final class PeerTransfer: Sendable {
                 let request = PeerRequest.find(
                     ask, knownBytes: bytes, knownPieces: wantsList ? pieces : count,
                     timeout: UInt32(wait / .milliseconds(1)), wantsBytes: false)
-                let began = ContinuousClock.now
+                let began = clock.now
                 let reply = try await caller.call(
                     request, of: node,
                     within: .init(silence: timeout.answer + timeout.poll, inAll: timeout.behind))
@@ -335,7 +340,7 @@ package final class PeerTransfer: Sendable {
                 guard case .ok(let encoded) = reply else {
                     if case .busy = reply {
                         inbox.yield(.busy)
-                        try? await Task.sleep(for: .milliseconds(100))
+                        try? await clock.sleep(for: .milliseconds(100))
                         continue
                     }
                     return await giveUp(node, "unexpected response: \(reply)", inbox)
@@ -352,10 +357,10 @@ package final class PeerTransfer: Sendable {
                 report(answer)
                 listMayContinue = !wantsList || answer.pieces?.digests.count ?? 0 >= PieceList.partLimit / 2
                 if reserve != nil, !wantsList, !isWhole {
-                    try? await Task.sleep(for: ReserveSource.delay)
-                } else if ContinuousClock.now - began < .milliseconds(2) {
+                    try? await clock.sleep(for: ReserveSource.delay)
+                } else if clock.now - began < .milliseconds(2) {
                     // Avoid a busy loop if the peer responds immediately.
-                    try? await Task.sleep(for: .milliseconds(5))
+                    try? await clock.sleep(for: .milliseconds(5))
                 }
             } catch {
                 failures += 1

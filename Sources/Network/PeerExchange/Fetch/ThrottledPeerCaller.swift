@@ -1,7 +1,7 @@
 package import Bandwidth
 internal import FetchPlanning
 package import Gossip
-internal import Support
+package import Support
 internal import Synchronization
 
 /// A `PeerCaller` that applies the bandwidth limit to calls to other zones, leaves calls within the zone
@@ -11,15 +11,22 @@ package struct ThrottledPeerCaller: PeerCaller {
     private let bandwidth: BandwidthLimiter
     private let meter: SourceMeter
     private let isNeighbour: @Sendable (NodeID) -> Bool
-    private let links = LinkWindows()
-    private let begun = PartialPieceStore()
-    private let slow = SlowResponses()
+    private let links: LinkWindows
+    private let begun: PartialPieceStore
+    private let slow: SlowResponses
 
     package init(
-        _ caller: any PeerCaller, bandwidth: BandwidthLimiter, meter: SourceMeter = SourceMeter(),
+        _ caller: any PeerCaller, bandwidth: BandwidthLimiter, meter: SourceMeter? = nil,
+        clock: any MonotonicClock = ContinuousClock(),
         isNeighbour: @escaping @Sendable (NodeID) -> Bool
     ) {
-        (self.caller, self.bandwidth, self.meter, self.isNeighbour) = (caller, bandwidth, meter, isNeighbour)
+        self.caller = caller
+        self.bandwidth = bandwidth
+        self.meter = meter ?? SourceMeter(clock: clock)
+        self.isNeighbour = isNeighbour
+        links = LinkWindows(clock: clock)
+        begun = PartialPieceStore(clock: clock)
+        slow = SlowResponses(clock: clock)
     }
 
     package func call(
@@ -184,15 +191,18 @@ package struct ThrottledPeerCaller: PeerCaller {
     /// only once.
     private final class SlowResponses: Sendable {
         private let requests = Mutex(ExpiringCache<TunneledRequest, Void>(limit: 256))
+        private let clock: any MonotonicClock
+
+        init(clock: any MonotonicClock) { self.clock = clock }
 
         func add(_ request: PeerRequest) {
             guard case .tunnel(let request) = request else { return }
-            requests.withLock { $0.set((), for: request, until: .now + .seconds(10)) }
+            requests.withLock { $0.set((), for: request, until: clock.now + .seconds(10)) }
         }
 
         func contains(_ request: PeerRequest) -> Bool {
             guard case .tunnel(let request) = request else { return false }
-            return requests.withLock { $0.value(for: request, now: .now) != nil }
+            return requests.withLock { $0.value(for: request, now: clock.now) != nil }
         }
     }
 

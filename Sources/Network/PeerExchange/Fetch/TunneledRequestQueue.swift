@@ -15,6 +15,9 @@ final class TunneledRequestQueue: Sendable {
 
     private let running = SingleFlight<Key, PeerReply>()
     private let done = Mutex(ExpiringCache<Key, PeerReply>(limit: 32))
+    private let clock: any MonotonicClock
+
+    init(clock: any MonotonicClock) { self.clock = clock }
 
     func reply(
         to request: TunneledRequest, for peer: NodeID, _ answer: @escaping @Sendable () async -> PeerReply
@@ -25,12 +28,14 @@ final class TunneledRequestQueue: Sendable {
         Task { [self] in
             let reply = try? await running.run(key) { [self] in
                 let reply = await answer()
-                done.withLock { $0.set(reply, for: key, until: .now + .seconds(10)) }
+                done.withLock { $0.set(reply, for: key, until: clock.now + .seconds(10)) }
                 return reply
             }.0
             if let reply { soon.fulfil(reply) }
         }
-        guard let reply = try? await soon.value(within: Self.timeout) else { return .busy(20) }
+        guard let reply = try? await soon.value(until: clock.now + Self.timeout, clock: clock) else {
+            return .busy(20)
+        }
         done.withLock { $0.remove(key) }
         return reply
     }
@@ -38,7 +43,7 @@ final class TunneledRequestQueue: Sendable {
     private func removeReply(_ key: Key) -> PeerReply? {
         done.withLock { done in
             defer { done.remove(key) }
-            return done.value(for: key, now: .now)
+            return done.value(for: key, now: clock.now)
         }
     }
 }

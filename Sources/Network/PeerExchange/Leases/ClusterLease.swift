@@ -28,13 +28,18 @@ final class ClusterLease: Sendable {
     private let timing: ClaimTiming
     private let isUnsized: Bool
     private let leases: ClusterLeases
-    private let start = ContinuousClock.now
+    private let onSuperseded: @Sendable () -> Void
+    private let clock: any MonotonicClock
+    private let start: ContinuousClock.Instant
     private let renewal = Mutex<Task<Void, Never>?>(nil)
 
     init(
         _ id: InventoryID, _ request: LeaseRequest, timing: ClaimTiming, isUnsized: Bool,
-        _ leases: ClusterLeases
+        _ leases: ClusterLeases, onSuperseded: @escaping @Sendable () -> Void
     ) {
+        self.onSuperseded = onSuperseded
+        clock = leases.clock
+        start = leases.clock.now
         (self.id, self.request, self.timing) = (id, request, timing)
         (self.isUnsized, self.leases) = (isUnsized, leases)
         let task = Task.detached { await self.renew() }
@@ -49,11 +54,15 @@ final class ClusterLease: Sendable {
     /// Waits until the zone has its place, for as long as the timing allows. Later calls return at once.
     func wait() async -> Place {
         if timing.waits, place.value.considered == nil {
-            let first = try? await place.wait(within: start + timing.window + timing.grace - .now) {
+            let first = try? await place.wait(
+                within: start + timing.window + timing.grace - clock.now, clock: clock
+            ) {
                 $0.position != nil || $0.isContested
             }
             if first?.isContested == true {
-                _ = try? await place.wait(within: start + timing.limit + timing.grace - .now) {
+                _ = try? await place.wait(
+                    within: start + timing.limit + timing.grace - clock.now, clock: clock
+                ) {
                     $0.position != nil
                 }
             } else if let first, first.position == nil {
@@ -67,7 +76,7 @@ final class ClusterLease: Sendable {
         }
     }
 
-    private var isOpen: Bool { .now - start < Self.openTime && request.isEarly() }
+    private var isOpen: Bool { clock.now - start < Self.openTime && request.isEarly() }
 
     private func renew() async {
         var claim = ZoneClaim(id, serial: .random(in: 0 ... .max))
@@ -96,7 +105,7 @@ final class ClusterLease: Sendable {
                 }
             }
             // An owner that always has news must not cause a busy loop.
-            if .now - start > Self.openTime { try? await Task.sleep(for: .milliseconds(200)) }
+            if clock.now - start > Self.openTime { try? await clock.sleep(for: .milliseconds(200)) }
         }
         place.update { $0.position = $0.position ?? 0 }
         claim.state = .released
@@ -119,5 +128,6 @@ final class ClusterLease: Sendable {
             let known = onPath.filter { considered.contains($0.node) }.map(\.distance.hops).max() ?? 0
             if onPath.contains(where: { $0.distance.hops > known }) { place.isSuperseded = true }
         }
+        if place.value.isSuperseded { onSuperseded() }
     }
 }

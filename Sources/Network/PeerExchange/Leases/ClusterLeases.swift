@@ -15,13 +15,13 @@ final class ClusterLeases: Sendable {
         var unresponsive: NodeID?
         var lastContest: ContinuousClock.Instant?
         /// The time until which the waits for small bodies of unknown size have used up their allowance.
-        var unsizedUntil = ContinuousClock.now
+        var unsizedUntil: ContinuousClock.Instant
         var distances = ExpiringCache<SourceID, OneShot<UpstreamDistance>>(limit: 64)
         var paths = ExpiringCache<Path, OneShot<Bool>>(limit: 1024)
 
         /// Returns nil unless the member has refused to be the owner.
-        func isOld(_ member: MemberView) -> Bool? {
-            refusals.value(for: member.node, now: .now).flatMap {
+        func isOld(_ member: MemberView, now: ContinuousClock.Instant) -> Bool? {
+            refusals.value(for: member.node, now: now).flatMap {
                 $0.incarnation == member.incarnation ? $0.isOld : nil
             }
         }
@@ -40,27 +40,40 @@ final class ClusterLeases: Sendable {
     private static let unsizedInterval = Duration.seconds(2)
 
     let owner: QueueOwner
-    let gossip: GossipService
+    let gossip: any PeerDirectory
+    let clock: any MonotonicClock
     private let caller: any PeerCaller
-    private let state = Mutex(State())
+    private let state: Mutex<State>
 
-    init(gossip: GossipService, caller: any PeerCaller, isMetered: @escaping @Sendable () -> Bool) {
-        (self.gossip, self.caller, owner) = (gossip, caller, QueueOwner(isMetered: isMetered))
+    init(
+        gossip: any PeerDirectory, caller: any PeerCaller, clock: any MonotonicClock,
+        isMetered: @escaping @Sendable () -> Bool
+    ) {
+        self.gossip = gossip
+        self.caller = caller
+        self.clock = clock
+        owner = QueueOwner(clock: clock, isMetered: isMetered)
+        state = Mutex(State(unsizedUntil: clock.now))
     }
 
     /// Claims a place in the queue of a body. Returns nil if that is not worth its cost.
     /// - Parameter hasHolders: whether members of other zones are known to have the body.
-    func claim(_ id: InventoryID, _ request: LeaseRequest, missing: Int64?, hasHolders: Bool) async
+    func claim(
+        _ id: InventoryID, _ request: LeaseRequest, missing: Int64?, hasHolders: Bool,
+        onSuperseded: @escaping @Sendable () -> Void
+    ) async
         -> ClusterLease?
     {
         guard missing ?? .max >= ClaimTiming.leastSize else { return nil }
         let own = gossip.certifiedRecord.record
         // The sites of a parent or a head office fetch through it.
         guard !own.isParent, !gossip.roles.contains(.rollout) else { return nil }
-        let isContested = state.withLock { $0.lastContest.map { .now - $0 < .seconds(10) } ?? false }
+        let isContested = state.withLock { $0.lastContest.map { clock.now - $0 < .seconds(10) } ?? false }
         guard isContested || !hasHolders, let owner = owner(of: id) else { return nil }
         let members = reachable
-        let newer = state.withLock { state in members.filter { state.isOld($0) != true }.map(\.node) }
+        let newer = state.withLock { state in
+            members.filter { state.isOld($0, now: clock.now) != true }.map(\.node)
+        }
         let zones = await gossip.standings(of: newer).filter { !$0.isNeighbor }
         guard !zones.isEmpty, missing != nil || spendUnsized() else { return nil }
         let standing = zones.first { $0.node == owner }
@@ -70,7 +83,8 @@ final class ClusterLeases: Sendable {
         if standing?.isDemoted == true || state.withLock({ $0.unresponsive == owner }) {
             timing.window = .zero
         }
-        return ClusterLease(id, request, timing: timing, isUnsized: missing == nil, self)
+        return ClusterLease(
+            id, request, timing: timing, isUnsized: missing == nil, self, onSuperseded: onSuperseded)
     }
 
     // MARK: the owner
@@ -84,9 +98,11 @@ final class ClusterLeases: Sendable {
         let (own, members) = (gossip.credentials, reachable)
         guard members.contains(where: { $0.zone != own.zone }) else { return nil }
         let nodes = members.map(\.node) + [own.id]
-        var refusing = state.withLock { state in members.filter { state.isOld($0) != nil }.map(\.node) }
+        var refusing = state.withLock { state in
+            members.filter { state.isOld($0, now: clock.now) != nil }.map(\.node)
+        }
         if !owner.isWilling { refusing.append(own.id) }
-        if let earlier = state.withLock({ $0.owners.value(for: id, now: .now) }) {
+        if let earlier = state.withLock({ $0.owners.value(for: id, now: clock.now) }) {
             return nodes.contains(earlier) && !refusing.contains(earlier) ? earlier : nil
         }
         let tags = nodes.map(own.secret.tag)
@@ -98,7 +114,7 @@ final class ClusterLeases: Sendable {
     func send(_ claim: ZoneClaim, grace: Duration) async -> ZoneAnswer? {
         let own = gossip.credentials
         while let node = owner(of: claim.id), !Task.isCancelled {
-            state.withLock { $0.owners.set(node, for: claim.id, until: .now + FetchQueue.memory * 2) }
+            state.withLock { $0.owners.set(node, for: claim.id, until: clock.now + FetchQueue.memory * 2) }
             let timeout = FetchQueue.renewalInterval + max(grace, .seconds(2))
             let reply =
                 node == own.id
@@ -114,12 +130,13 @@ final class ClusterLeases: Sendable {
                 }
                 state.withLock { state in
                     if state.unresponsive == node { state.unresponsive = nil }
-                    if answer.isContested { state.lastContest = .now }
+                    if answer.isContested { state.lastContest = clock.now }
                 }
                 return answer
             }
             state.withLock { state in
-                state.refusals.set((member.incarnation, !isDenied), for: node, until: .now + .seconds(3600))
+                state.refusals.set(
+                    (member.incarnation, !isDenied), for: node, until: clock.now + .seconds(3600))
                 state.owners.remove(claim.id)
             }
         }
@@ -128,15 +145,15 @@ final class ClusterLeases: Sendable {
 
     /// Records that the owner of a body has not answered in time.
     func noteTimeout(of id: InventoryID) {
-        state.withLock { $0.unresponsive = $0.owners.value(for: id, now: .now) }
+        state.withLock { $0.unresponsive = $0.owners.value(for: id, now: clock.now) }
     }
 
     // MARK: bodies of unknown size
 
     private func spendUnsized() -> Bool {
         state.withLock { state in
-            guard state.unsizedUntil <= .now + Self.unsizedInterval * 3 else { return false }
-            state.unsizedUntil = max(state.unsizedUntil, .now) + Self.unsizedInterval
+            guard state.unsizedUntil <= clock.now + Self.unsizedInterval * 3 else { return false }
+            state.unsizedUntil = max(state.unsizedUntil, clock.now) + Self.unsizedInterval
             return true
         }
     }
@@ -148,16 +165,16 @@ final class ClusterLeases: Sendable {
 
     /// Returns the distance from an upstream if it has been measured.
     func knownDistance(_ request: LeaseRequest) -> UpstreamDistance? {
-        state.withLock { $0.distances.value(for: request.upstream.id, now: .now) }?.current
+        state.withLock { $0.distances.value(for: request.upstream.id, now: clock.now) }?.current
     }
 
     /// Measures the distance from an upstream, unless it is known. Concurrent claims share one measurement.
     func distance(_ request: LeaseRequest, within timeout: Duration) async -> UpstreamDistance {
         let id = request.upstream.id
         let result = state.withLock { state in
-            if let known = state.distances.value(for: id, now: .now) { return known }
+            if let known = state.distances.value(for: id, now: clock.now) { return known }
             let result = OneShot<UpstreamDistance>()
-            state.distances.set(result, for: id, until: .now + Self.memory)
+            state.distances.set(result, for: id, until: clock.now + Self.memory)
             Task {
                 var distance: UpstreamDistance?
                 if let target = await request.address() {
@@ -165,11 +182,13 @@ final class ClusterLeases: Sendable {
                 }
                 result.fulfil(distance ?? .unknown)
                 guard distance == nil else { return }
-                self.state.withLock { $0.distances.set(result, for: id, until: .now + .seconds(10)) }
+                self.state.withLock {
+                    $0.distances.set(result, for: id, until: self.clock.now + .seconds(10))
+                }
             }
             return result
         }
-        return (try? await result.value(within: timeout)) ?? .unknown
+        return (try? await result.value(until: clock.now + timeout, clock: clock)) ?? .unknown
     }
 
     /// Returns whether this node, at `own`, reaches the upstream through a fetcher's site.
@@ -179,16 +198,16 @@ final class ClusterLeases: Sendable {
         else { return false }
         let path = Path(end: member.endpoint, hops: hops)
         let result = state.withLock { state in
-            if let known = state.paths.value(for: path, now: .now) { return known }
+            if let known = state.paths.value(for: path, now: clock.now) { return known }
             let result = OneShot<Bool>()
-            state.paths.set(result, for: path, until: .now + Self.memory)
+            state.paths.set(result, for: path, until: clock.now + Self.memory)
             Task {
                 // A site on the path is nearer than the upstream, but the transfer may fill the queues by now.
                 let timeout = min(own.roundTrip * 2 + .milliseconds(300), .seconds(1))
                 let isOnPath = await HopProbe(target: path.end).least(of: [hops], within: timeout) != nil
                 result.fulfil(isOnPath)
                 guard !isOnPath else { return }
-                self.state.withLock { $0.paths.set(result, for: path, until: .now + .seconds(60)) }
+                self.state.withLock { $0.paths.set(result, for: path, until: self.clock.now + .seconds(60)) }
             }
             return result
         }

@@ -11,25 +11,30 @@ final class QueueOwner: Sendable {
         let version = Watched(0)
     }
 
-    private let start = ContinuousClock.now
+    private let start: ContinuousClock.Instant
+    private let clock: any MonotonicClock
     private let bodies = Mutex(ExpiringCache<InventoryID, Body>(limit: 4096))
 
     private let isMetered: @Sendable () -> Bool
 
-    init(isMetered: @escaping @Sendable () -> Bool) { self.isMetered = isMetered }
+    init(clock: any MonotonicClock, isMetered: @escaping @Sendable () -> Bool) {
+        self.clock = clock
+        self.isMetered = isMetered
+        start = clock.now
+    }
 
     /// A metered link should not pay for the claims of other zones.
     var isWilling: Bool { !isMetered() }
 
-    private var now: GossipTime { GossipTime() + (ContinuousClock.now - start) }
+    private var now: GossipTime { GossipTime() + (clock.now - start) }
 
     /// Replies as soon as the zone has a place or a rival. A renewal is held until there is news.
     func answer(_ request: [UInt8], from peer: PeerIdentity) async -> PeerReply {
         guard isWilling else { return .denied("the node's link is metered") }
         guard let claim = try? ZoneClaim(parsing: request) else { return .failed("the claim is invalid") }
         let body = bodies.withLock { bodies in
-            let body = bodies.value(for: claim.id, now: .now) ?? Body()
-            bodies.set(body, for: claim.id, until: .now + FetchQueue.memory)
+            let body = bodies.value(for: claim.id, now: clock.now) ?? Body()
+            bodies.set(body, for: claim.id, until: clock.now + FetchQueue.memory)
             return body
         }
         let isRecorded = body.queue.withLock { $0.record(claim, by: peer.id, in: peer.zone, now: now) }
@@ -46,7 +51,9 @@ final class QueueOwner: Sendable {
             if isChanged { body.version.update { $0 += 1 } }
             guard isCurrent else { return .notCached }
             if let news { return .ok(news.encoded) }
-            _ = try? await body.version.wait(within: min(wake ?? deadline, deadline) - now) { $0 != version }
+            _ = try? await body.version.wait(within: min(wake ?? deadline, deadline) - now, clock: clock) {
+                $0 != version
+            }
         }
         return .ok(body.queue.withLock { $0.answer(for: peer.zone, now: now) }.encoded)
     }

@@ -1,5 +1,5 @@
 package import Gossip
-internal import Support
+package import Support
 internal import Synchronization
 
 /// Keeps the received parts of pieces that were interrupted by a WAN outage or a failed source, so that they
@@ -17,8 +17,9 @@ package final class PartialPieceStore: Sendable {
     private static let timeout = Duration.seconds(600)
 
     private let pieces = Mutex(ExpiringCache<Key, PartialPiece>(limit: 16))
+    private let clock: any MonotonicClock
 
-    package init() {}
+    package init(clock: any MonotonicClock = ContinuousClock()) { self.clock = clock }
 
     /// - Parameter peer: the peer that sent all the parts, and the only one from which the piece may be
     ///   resumed.
@@ -26,7 +27,7 @@ package final class PartialPieceStore: Sendable {
         guard piece.count > 0 else { return }
         let key = Key(transfer: transfer, start: piece.range.lowerBound, peer: peer)
         pieces.withLock { pieces in
-            let now = ContinuousClock.now
+            let now = clock.now
             guard pieces.value(for: key, now: now)?.count ?? 0 < piece.count else { return }
             pieces.set(piece, for: key, until: now + Self.timeout)
         }
@@ -35,7 +36,7 @@ package final class PartialPieceStore: Sendable {
     /// Returns how many bytes are kept of the piece that begins at `start`.
     package func byteCount(of transfer: TransferKey, at start: Int64) -> Int64 {
         let key = Key(transfer: transfer, start: start, peer: nil)
-        return pieces.withLock { $0.value(for: key, now: .now)?.count ?? 0 }
+        return pieces.withLock { $0.value(for: key, now: clock.now)?.count ?? 0 }
     }
 
     /// Removes and returns the partial piece that begins at `start`.
@@ -43,7 +44,7 @@ package final class PartialPieceStore: Sendable {
         let key = Key(transfer: transfer, start: start, peer: peer)
         return pieces.withLock { pieces in
             defer { pieces.remove(key) }
-            return pieces.value(for: key, now: .now)
+            return pieces.value(for: key, now: clock.now)
         }
     }
 }

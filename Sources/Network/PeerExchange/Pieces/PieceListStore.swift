@@ -1,6 +1,6 @@
 internal import ChunkStore
 package import Gossip
-internal import Support
+package import Support
 internal import Synchronization
 
 /// The piece lists that this node can serve: its own, computed on first request, and those of other nodes for
@@ -47,8 +47,12 @@ package final class PieceListStore: Sendable {
 
     private let credentials: ClusterCredentials
     private let state = Mutex(State())
+    private let clock: any MonotonicClock
 
-    package init(credentials: ClusterCredentials) { self.credentials = credentials }
+    package init(credentials: ClusterCredentials, clock: any MonotonicClock = ContinuousClock()) {
+        self.credentials = credentials
+        self.clock = clock
+    }
 
     /// Stores a part that another node signed, for a body that this node is still fetching.
     package func note(_ part: PieceList.Part) {
@@ -67,7 +71,7 @@ package final class PieceListStore: Sendable {
     /// would make them start over, and this node would have to hash the body again.
     /// - Parameter isVoid: returns whether the download has failed.
     package func retire(_ transfer: TransferKey, isVoid: @escaping @Sendable () -> Bool) {
-        let now = ContinuousClock.now
+        let now = clock.now
         state.withLock { state in
             state.others[transfer]?.retired = (now + Self.retention, isVoid)
             // Nobody needs several requests for a list of one piece.
@@ -86,7 +90,7 @@ package final class PieceListStore: Sendable {
             body.isComplete ? size : body.present.first.map { $0.lowerBound == 0 ? $0.upperBound : 0 } ?? 0
         if let other = state.withLock({ $0.others[body.transfer] }) {
             let isCurrent = other.retired.map {
-                $0.until > .now && !$0.isVoid() && !body.isFed
+                $0.until > clock.now && !$0.isVoid() && !body.isFed
                     && Int64(other.count) * PeerExchange.pieceLength >= front
             }
             if isCurrent ?? true { return other.part(after: known) }
