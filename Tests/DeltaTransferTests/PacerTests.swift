@@ -18,6 +18,25 @@ import Testing
         #expect(result.time < pull.plainTime)
     }
 
+    @Test(arguments: [0.3, 2, 6], [0.5e6, 2e6, 15e6])
+    func theBytesAt20MegabitsDoNotDependOnTheLoad(startup: Double, rebuildRate: Double) {
+        for seed in 0..<UInt64(50) {
+            let pull = PacingSimulation(
+                size: 10.4e6, megabits: 20, startup: startup, rebuildRate: rebuildRate, jitter: seed)
+            #expect(pull.run().share < pull.share + 0.2, "\(pull)")
+        }
+    }
+
+    @Test func aStalledDeltaIsAbandonedAt20Megabits() {
+        let pull = PacingSimulation(megabits: 20, startup: 1000)
+        #expect((30..<31 + 2 * pull.plainTime).contains(pull.run().time))
+    }
+
+    @Test(arguments: [0.2, 3]) func aShortTransferComputesNoDelta(startup: Double) {
+        let pull = PacingSimulation(size: 13.7e6, megabits: 50, startup: startup, share: 0.3)
+        #expect(abs(pull.run().share - 1) < 0.01)
+    }
+
     @Test func aDeltaThatIsFasterThanTheLinkSavesBytes() {
         #expect(PacingSimulation(megabits: 20).run().share < 0.3)
         #expect(PacingSimulation(size: 500e6, megabits: 50, startup: 3).run().share < 0.06)

@@ -13,6 +13,8 @@ struct PacingSimulation {
     var rebuildRate = 15e6
     /// The size of the delta divided by that of the layer.
     var share = 0.05
+    /// If set, the seed of pauses of up to 0.2 s, in which the site neither reads nor rebuilds. They take half of the time.
+    var jitter: UInt64?
 
     static var grid: [Self] {
         func vary(_ cases: [Self], _ key: WritableKeyPath<Self, Double>, _ values: [Double]) -> [Self] {
@@ -24,7 +26,7 @@ struct PacingSimulation {
                 }
             }
         }
-        var cases = vary([Self(megabits: 0)], \.megabits, [20, 50, 100, 200, 500, 1000])
+        var cases = vary([Self(megabits: 0)], \.megabits, [35, 50, 100, 200, 500, 1000])
         cases = vary(vary(cases, \.roundTrip, [0.001, 0.03, 0.1]), \.size, [6e6, 25e6, 100e6])
         cases = vary(vary(cases, \.startup, [0.2, 3, 1000]), \.rebuildRate, [2e6, 6e6, 30e6])
         return vary(cases, \.share, [0.01, 0.3, 1])
@@ -40,8 +42,16 @@ struct PacingSimulation {
         var now = Pacer.Progress(time: roundTrip + Double(LinkProbe.size) / rate, offset: 0)
         var stream: (start: Double, end: Double)?
         var (deltaStart, received, rebuilt, crossed) = (Double.infinity, 0.0, 0.0, 0.0)
+        var random = jitter
+        var pauseEnd = 0.0
+        var unread = 0
         while now.offset < Int64(size) {
-            let step = pacer.next(now)
+            random = random.map { $0 &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407 }
+            if now.time >= pauseEnd, let draw = random.map({ $0 >> 33 }), draw % 5 == 0 {
+                pauseEnd = now.time + Double(draw / 5 % 200) / 1000
+            }
+            let isRunning = now.time >= pauseEnd
+            let step = isRunning ? pacer.next(now) : pacer.step
             if step != .measure { deltaStart = min(deltaStart, now.time + startup + 2 * roundTrip) }
             if step == .delta {
                 stream = nil
@@ -55,15 +65,18 @@ struct PacingSimulation {
             if step != .plain, now.time >= deltaStart {
                 let count = min(size * share - received, isStreaming ? capacity / 2 : capacity)
                 (received, crossed, capacity) = (received + count, crossed + count, capacity - count)
-                rebuilt = min(received / share, rebuilt + rebuildRate * tick)
+                rebuilt = min(received / share, rebuilt + (isRunning ? rebuildRate * tick : 0))
                 now.deltaBytes = Int64(received)
                 now.rebuilt = rebuilt > size - 1 ? Int64(size) : Int64(rebuilt) & ~0x7_ffff
             }
             if isStreaming {
                 stream?.end += capacity
                 crossed += capacity
-                now.linkRate =
-                    meter.record(Int(rate * tick), at: now.time, roundTrip: roundTrip) ?? now.linkRate
+                unread += Int(rate * tick)
+            }
+            if isStreaming, isRunning {
+                now.linkRate = meter.record(unread, at: now.time, roundTrip: roundTrip) ?? now.linkRate
+                unread = 0
             }
             now.offset = max(now.offset, now.rebuilt, Int64(stream?.end ?? 0))
         }

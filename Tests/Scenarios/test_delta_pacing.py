@@ -1,4 +1,4 @@
-"""A site chooses between a delta and the plain layer by their progress (docs/bandwidth.md)."""
+"""A site chooses between a delta and the plain layer by the link's rate and the layer's size (docs/bandwidth.md)."""
 
 import contextlib
 import functools
@@ -24,9 +24,9 @@ from layer_updates import (
 
 
 @functools.cache
-def large_builds():
+def large_builds(size):
     """Two builds that are large enough to be paced, and cheap to rebuild."""
-    data = random.Random(1).randbytes(13_000_000)
+    data = random.Random(1).randbytes(size)
     return [build(tar, 1, lambda tar: gzip.compress(tar, 0, mtime=0)) for tar in (data, changed(data))]
 
 
@@ -62,8 +62,8 @@ class ShapedLink(Link):
 
 
 class Pacing(UpdateScenario):
-    def start(self, megabits=None, more=""):
-        old, self.new = large_builds()
+    def start(self, megabits=None, more="", size=13_000_000):
+        old, self.new = large_builds(size)
         self.office = self.node(self.upstream(self.registry(old, self.new)))
         self.pull(self.office, "v1", old)
         self.pull(self.office, "v2", self.new)
@@ -92,9 +92,9 @@ class Pacing(UpdateScenario):
         self.assertLess(pulling.result(), 1.3)
 
     def test_a_late_delta_takes_over_from_plain_bytes(self):
-        self.start(24)
+        self.start(64, size=40_000_000)
         pulling = self.pull_with_stalled_delta()
-        wait_until(lambda: self.link.count > 2_000_000, "plain bytes arrive")
+        wait_until(lambda: self.link.count > 5_000_000, "plain bytes arrive")
         self.link.flows.set()
         self.assertLess(pulling.result(), 0.9)
         self.assert_delta(self.shop, at_most=0.9)
@@ -107,6 +107,15 @@ class Pacing(UpdateScenario):
         time.sleep(1)
         self.link.flows.set()
         self.assertLess(pulling.result(), 0.05)
+
+    def test_a_link_of_20_megabits_waits_for_a_late_delta(self):
+        self.start(20)
+        pulling = self.pull_with_stalled_delta()
+        wait_until(lambda: metric(self.office, "layer_deltas_computed_total") == 1, "the delta is computed")
+        time.sleep(5)
+        self.link.flows.set()
+        self.assertLess(pulling.result(), 0.4)
+        self.assert_delta(self.shop, at_most=0.4)
 
     def test_a_first_pull_does_not_wait_for_the_choice_of_bases(self):
         # A layer of a similar size would be a likely base.

@@ -1,8 +1,9 @@
-/// Decides when the plain layer is fetched alongside its delta, or instead of it (docs/bandwidth.md).
+/// Chooses between a delta and the plain layer (Sources/Cache/deltas.md).
 ///
-/// The *lag* is how much later the layer would end than without deltas, if its rest were fetched plain from now on.
-/// It grows while the client waits for the delta, and hardly at all while plain bytes arrive. The pacer keeps it within
-/// the *allowance*. Times are seconds since the client's request, and rates are bytes per second.
+/// The link's rate and the layer's size decide. Only a long transfer on a link of medium speed also depends on the
+/// delta's progress. Its *lag* is how much later the layer would end than without deltas, if its rest were fetched plain
+/// from now on. The lag grows while the client waits for the delta, and the pacer keeps it within the *allowance*.
+/// Times are seconds since the client's request, and rates are bytes per second.
 package struct Pacer: Sendable {
     package enum Step: Equatable, Sendable {
         /// Fetch plain bytes until the link's rate is known.
@@ -43,31 +44,36 @@ package struct Pacer: Sendable {
         }
     }
 
-    /// Below 16 Mbit/s, one busy core rebuilds faster than the link, so plain bytes would be wasted.
+    /// Below 16 Mbit/s, even a saving that is uncertain is worth a wait.
     package static let slowRate = 2e6
-    /// With a parent in the cluster, a delta queues behind large parts of plain bytes, so it runs alone below 30 Mbit/s.
-    package static let slowTunnelRate = 3.75e6
+    /// Below 30 Mbit/s, the delta runs alone. It rebuilds about as fast as such a link delivers, so it would seldom
+    /// overtake plain bytes that have a head start.
+    package static let deltaRate = 3.75e6
     /// Above 240 Mbit/s, a delta would only take CPU time from the transfer.
     package static let fastRate = 30e6
 
     /// Above 80 Mbit/s, plain bytes need enough CPU time for a delta to slow them down.
     private static let demandingRate = 10e6
+    /// The seconds that a delta needs to begin and to overtake plain bytes. A shorter transfer gets no delta.
+    private static let shortestRace = 2.5
+    /// Between `slowRate` and `deltaRate`, the lag may reach the time of the plain layer plus this many seconds.
+    private static let overdueMargin = 30.0
 
     private let size: Int64
     private let roundTrip: Double
-    private let slowRate: Double
     package private(set) var step = Step.measure
     private var offset: Int64
     /// The bytes that the link would have carried, for all layers, to bring this one to `offset`.
     private var carried = 0.0
     /// The link's rate. It does not fall while the delta competes for the CPU.
     private var linkRate = 0.0
-    private var isSlow = false
+    private var prefersDelta = false
     private var firstRebuilt: Progress?
 
-    package init(range: Range<Int64>, roundTrip: Double, slowRate: Double = Pacer.slowRate) {
-        self.slowRate = slowRate
-        (offset, size, self.roundTrip) = (range.lowerBound, range.upperBound, roundTrip)
+    package init(range: Range<Int64>, roundTrip: Double, slowRate _: Double = 0) {
+        offset = range.lowerBound
+        size = range.upperBound
+        self.roundTrip = roundTrip
     }
 
     package mutating func next(_ now: Progress) -> Step {
@@ -79,8 +85,8 @@ package struct Pacer: Sendable {
         let competes = linkRate > Self.demandingRate && carried > 4e6
         linkRate = competes ? max(linkRate, rate) : rate
         // Near the threshold, opening and closing plain requests would waste the bytes in flight.
-        isSlow = linkRate < slowRate + (isSlow ? Self.slowRate : 0)
-        step = isSlow ? .delta : choose(now)
+        prefersDelta = linkRate < Self.deltaRate * (prefersDelta ? 1.5 : 1)
+        step = choose(now)
         if step == .delta, now.isDoubtful { step = .both }
         return step
     }
@@ -93,10 +99,14 @@ package struct Pacer: Sendable {
 
     private func choose(_ now: Progress) -> Step {
         let plainRest = Double(size - offset) * Double(now.layers) / linkRate
-        let allowance = 0.5 + 0.1 * (carried / linkRate + plainRest)
+        let plainTime = carried / linkRate + plainRest
         // The plain layer also needs a round trip to begin.
         let lag = now.time - roundTrip - carried / linkRate
-        if step == .measure, linkRate > Self.fastRate || plainRest < 0.5 { return .plain }
+        if prefersDelta {
+            return linkRate >= Self.slowRate && lag > plainTime + Self.overdueMargin ? .plain : .delta
+        }
+        if step == .measure, linkRate > Self.fastRate || plainRest < Self.shortestRace { return .plain }
+        let allowance = 0.5 + 0.1 * plainTime
         if let deltaRest = deltaRest(now) {
             // The margins differ so that plain requests are not opened and closed in quick succession.
             let margin = step == .delta ? 1.1 : 1.3

@@ -71,8 +71,8 @@ final class SenderLink: Sendable {
         isTunnel = sender.hasPrefix(UpstreamOrigin.cluster.authority)
     }
 
-    /// Below this rate in bytes per second, a delta is used however long it takes.
-    var slowRate: Double { isTunnel ? Pacer.slowTunnelRate : Pacer.slowRate }
+    /// Below this rate in bytes per second, a probe is enough to choose the delta.
+    var slowRate: Double { isTunnel ? Pacer.deltaRate : Pacer.slowRate }
     var layers: Int { state.withLock { max(1, $0.layers) } }
     /// In seconds.
     var roundTrip: Double { state.withLock { $0.roundTrip } }
@@ -85,7 +85,7 @@ final class SenderLink: Sendable {
                     count, at: clock.seconds(since: created), roundTrip: state.roundTrip)
             else { return }
             state.rate = (rate, clock.now)
-            state.remember(isSlow: rate < slowRate, now: clock.now)
+            state.remember(isSlow: rate < Pacer.deltaRate, now: clock.now)
         }
     }
 
@@ -110,7 +110,8 @@ final class SenderLink: Sendable {
         guard state.withLock({ $0.layerBytes >= Self.smallestPaced }) else { return false }
         return try await probing.withPermit {
             if let known = state.withLock({ $0.verdict }), clock.now < known.until { return !known.isSlow }
-            let wasSlow = knownRate ?? .infinity < slowRate || state.withLock { $0.verdict?.isSlow == true }
+            let wasSlow =
+                knownRate ?? .infinity < Pacer.deltaRate || state.withLock { $0.verdict?.isSlow == true }
             if state.withLock({ $0.layerBytes < Self.smallestAlwaysProbed }) {
                 if wasSlow { return false }
                 if try await isNearby() { return false }
