@@ -137,7 +137,7 @@ let cache: [Target] = [
     library(
         "DeltaTransfer",
         [
-            "Support", "Bandwidth", "Deflate", "LayerDelta", "HTTPFront", "Upstream", "ChunkStore",
+            "Support", "Bandwidth", "Deflate", "LayerDelta", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
             "FetchPlanning", "PeerExchange", "PullThrough", "OCI", "GoModule", "OCIClient", "RegistryCore",
             "Logging", "NIOCore",
         ], compact),
@@ -564,7 +564,7 @@ let testSuites: [Target] = [
         "DeltaTransferTests",
         [
             "Support", "HTTPFront", "Upstream", "PullThrough", "OCI", "GoModule", "DeltaTransfer",
-            "FetchPlanning", "ServerTesting",
+            "FetchPlanning", "Gossip", "ServerTesting",
         ]),
     tests("IdentityTests", ["Identity", "Gossip", "Access", "FeatureSettings"]),
     tests("SigstoreTests", ["Sigstore", "Support", "Certificates", "NodeTestSupport"]),

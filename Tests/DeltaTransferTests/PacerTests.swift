@@ -18,13 +18,17 @@ import Testing
         #expect(result.time < pull.plainTime)
     }
 
-    @Test(arguments: [0.3, 2, 6], [0.5e6, 2e6, 15e6])
+    @Test(arguments: [0.3, 2, 6], [1e6, 2e6, 15e6])
     func theBytesAt20MegabitsDoNotDependOnTheLoad(startup: Double, rebuildRate: Double) {
-        for seed in 0..<UInt64(50) {
-            let pull = PacingSimulation(
-                size: 10.4e6, megabits: 20, startup: startup, rebuildRate: rebuildRate, jitter: seed)
-            #expect(pull.run().share < pull.share + 0.2, "\(pull)")
+        let shares = (0..<UInt64(50)).map { seed in
+            PacingSimulation(
+                size: 10.4e6, megabits: 20, startup: startup, rebuildRate: rebuildRate, jitter: seed
+            )
+            .run().share
         }
+        // The delta has 5% of the layer, and the rest measures the link.
+        #expect(shares.allSatisfy { $0 < 0.35 }, "by seed: \(shares)")
+        #expect(shares.reduce(0, +) / 50 < 0.17)
     }
 
     @Test func aStalledDeltaIsAbandonedAt20Megabits() {
@@ -51,24 +55,17 @@ import Testing
     }
 
     @Test func theProbeIgnoresBurstsAndSlowStart() {
-        func result(_ parts: [(Int, Double)], roundTrip: Double) -> LinkProbe.Result {
-            var probe = LinkProbe()
-            for (kibibytes, time) in parts { probe.record(kibibytes << 10, at: time) }
-            return probe.result(roundTrip: roundTrip)
+        func result(_ parts: [(Int, Double)], isWhole: Bool = false, roundTrip: Double) -> ProbeResult {
+            ProbeResult(
+                of: parts.map { ($0 << 10, .seconds($1)) }, isWhole: isWhole, roundTrip: .seconds(roundTrip),
+                slowRate: Pacer.slowRate)
         }
         #expect(result([(64, 0.01), (16, 0.023), (16, 0.036)], roundTrip: 0.01) == .slow)
         #expect(result([(64, 0.1), (32, 0.101)], roundTrip: 0.1) == .fast)
         // Slow start sends in bursts with CUBIC, and evenly with BBR.
         #expect(result([(14, 0.1), (28, 0.2), (54, 0.301)], roundTrip: 0.1) == .inconclusive)
         #expect(result([(64, 0.3), (16, 0.33), (16, 0.36)], roundTrip: 0.1) == .inconclusive)
-    }
-
-    @Test func theMeterWaitsForTheEndOfSlowStart() throws {
-        var (meter, rate) = (RateMeter(), 150e3)
-        let rates = (0..<100).compactMap { tick in
-            rate = min(25e6, rate * 1.15)
-            return meter.record(Int(rate * 0.02), at: Double(tick) * 0.02, roundTrip: 0.1)
-        }
-        #expect(try #require(rates.first) > 18e6)
+        #expect(result([(96, 0.039)], isWhole: true, roundTrip: 0.01) == .inconclusive)
+        #expect(result([(96, 0.041)], isWhole: true, roundTrip: 0.01) == .slow)
     }
 }

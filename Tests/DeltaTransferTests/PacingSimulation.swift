@@ -1,4 +1,5 @@
 import FetchPlanning
+import Gossip
 
 @testable import DeltaTransfer
 
@@ -38,8 +39,9 @@ struct PacingSimulation {
     /// Returns the duration of the pull, and the bytes over the link as a share of the layer.
     func run() -> (time: Double, share: Double) {
         let tick = 0.02
-        var (pacer, meter) = (Pacer(range: 0..<Int64(size), roundTrip: roundTrip), RateMeter())
-        var now = Pacer.Progress(time: roundTrip + Double(LinkProbe.size) / rate, offset: 0)
+        var pacer = Pacer(range: 0..<Int64(size), roundTrip: roundTrip)
+        var estimate: RateEstimate?
+        var now = Pacer.Progress(time: roundTrip + Double(ProbeResult.size) / rate, offset: 0)
         var stream: (start: Double, end: Double)?
         var (deltaStart, received, rebuilt, crossed) = (Double.infinity, 0.0, 0.0, 0.0)
         var random = jitter
@@ -57,7 +59,8 @@ struct PacingSimulation {
                 stream = nil
             } else if stream.map({ Double(now.offset) - $0.end > 1e6 }) ?? true {
                 let handshake = step == .measure ? 0 : roundTrip
-                (stream, meter) = ((now.time + roundTrip + handshake, Double(now.offset)), RateMeter())
+                stream = (now.time + roundTrip + handshake, Double(now.offset))
+                estimate = nil
             }
             let isStreaming = now.time >= (stream?.start ?? .infinity)
             var capacity = rate * tick
@@ -75,7 +78,14 @@ struct PacingSimulation {
                 unread += Int(rate * tick)
             }
             if isStreaming, isRunning {
-                now.linkRate = meter.record(unread, at: now.time, roundTrip: roundTrip) ?? now.linkRate
+                let time = GossipTime() + .seconds(now.time)
+                if estimate == nil {
+                    estimate = RateEstimate()
+                    estimate?.begin(roundTrip: .seconds(roundTrip), now: time)
+                } else {
+                    estimate?.received(Int64(unread), now: time)
+                }
+                now.linkRate = estimate?.steady?.rate ?? now.linkRate
                 unread = 0
             }
             now.offset = max(now.offset, now.rebuilt, Int64(stream?.end ?? 0))

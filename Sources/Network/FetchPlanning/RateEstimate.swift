@@ -15,39 +15,27 @@ package struct RateEstimate: Sendable {
         case relayed
     }
 
-    /// The bytes of a stretch of time without a pause.
-    private struct Sample {
-        let start: GossipTime
-        var end: GossipTime
-        var bytes: Int64 = 0
-        /// The round trip, if the sample begins with a request on an idle link.
-        var idleTrip = Duration.zero
-        var isLowerBound = false
-
-        var rate: Double { Double(bytes) / ((end - start) / .seconds(1)) }
-
-        /// Whether the link may be faster, also because TCP's slow start explains the time.
-        var mayUnderstate: Bool {
-            isLowerBound || end - start < idleTrip * (Int64.bitWidth - (bytes >> 13).leadingZeroBitCount)
-        }
-    }
-
     /// How long a measurement is used. After that, a source that was slow is tried again.
     package static let lifetime = Duration.seconds(600)
     /// A sample of this many bytes counts however short it is. It exceeds the usual burst of a traffic shaper.
     private static let largeSample: Int64 = 128 << 10
-    /// A sample of this many bytes counts if it has lasted for `longSample` and four round trips.
+    /// A sample of this many bytes counts if it is long.
     private static let smallSample: Int64 = 32 << 10
-    private static let longSample = Duration.milliseconds(250)
+    /// A steady rate needs this many bytes, because the round trip to a server may be unknown.
+    private static let steadySample: Int64 = 256 << 10
     /// The time of a smaller reply is that of the round trip and of the member's work.
     package static let smallestReply = 8 << 10
     /// A request that follows a reply within this time continues its sample.
     private static let longestPause = Duration.milliseconds(20)
 
     private var last: (rate: Double, at: GossipTime)?
-    private var sample: Sample?
+    private var sample: RateSample?
+    /// Whether the source may have waited for bytes of the sample.
+    private var isRelayed = false
     /// The number of outstanding requests to a server.
-    package private(set) var requests = 0
+    private var requests = 0
+    /// The latest `RateSample.steadyRate` of plain bytes, and its time.
+    package private(set) var steady: (rate: Double, at: GossipTime)?
 
     package init() {}
 
@@ -61,13 +49,13 @@ package struct RateEstimate: Sendable {
     // MARK: servers
 
     /// Records the start of a request whose response arrives as a stream.
-    /// - Parameter delay: the time before any of its bytes can arrive.
-    package mutating func begin(delay: Duration = .zero, now: GossipTime) {
-        if requests == 0 { sample = Sample(start: now + delay, end: now) }
+    package mutating func begin(roundTrip: Duration = .zero, now: GossipTime) {
+        if requests == 0 { sample = RateSample(start: now, roundTrip: roundTrip) }
         requests += 1
     }
 
-    package mutating func received(_ count: Int64, now: GossipTime) { add(count, roundTrip: .zero, now: now) }
+    /// Records bytes of a response. They count only while a request keeps the link in use.
+    package mutating func received(_ count: Int64, now: GossipTime) { add(count, fillsLink: true, now: now) }
 
     package mutating func end(now: GossipTime) {
         requests = max(0, requests - 1)
@@ -83,20 +71,20 @@ package struct RateEstimate: Sendable {
         guard count >= Self.smallestReply else { return }
         if sample.map({ asked - $0.end > Self.longestPause }) ?? true {
             closeSample()
-            guard evidence == .stored else {
-                sample = Sample(start: now, end: now)
-                return
-            }
-            sample = Sample(start: asked + min(roundTrip, (now - asked) / 2), end: now, idleTrip: roundTrip)
+            let start = evidence == .stored ? asked + min(roundTrip, (now - asked) / 2) : now
+            sample = RateSample(start: start, roundTrip: roundTrip)
+            guard evidence == .stored else { return }
         }
-        if evidence == .relayed { sample?.isLowerBound = true }
-        add(Int64(count), roundTrip: roundTrip, now: now)
+        if evidence == .relayed { isRelayed = true }
+        add(Int64(count), fillsLink: evidence == .stored, now: now)
     }
 
     // MARK: samples
 
     package mutating func forget() {
-        (last, sample) = (nil, sample.map { Sample(start: $0.end, end: $0.end) })
+        last = nil
+        steady = nil
+        sample = sample.map { RateSample(start: $0.end, roundTrip: .zero) }
     }
 
     /// Adds a sample. One that differs much from the estimate replaces it, because the link has changed.
@@ -109,25 +97,20 @@ package struct RateEstimate: Sendable {
         last.flatMap { now - $0.at < Self.lifetime ? $0.rate : nil }
     }
 
-    private mutating func add(_ count: Int64, roundTrip: Duration, now: GossipTime) {
-        sample?.bytes += count
-        sample?.end = now
-        guard let sample, sample.bytes >= Self.smallSample,
-            now - sample.start >= max(Self.longSample, roundTrip * 4)
-        else { return }
-        record(sample)
-        self.sample = Sample(start: now, end: now)
+    /// - Parameter fillsLink: whether the source sends as fast as it can.
+    private mutating func add(_ count: Int64, fillsLink: Bool, now: GossipTime) {
+        sample?.add(count, now: now)
+        guard let sample, !isRelayed, sample.bytes >= Self.smallSample, sample.isLong else { return }
+        if !sample.isInSlowStart, let rate = sample.average { last = (rate, now) }
+        if fillsLink, sample.bytes >= Self.steadySample, let rate = sample.steadyRate { steady = (rate, now) }
     }
 
     private mutating func closeSample() {
-        guard let sample = sample.take(), sample.bytes >= Self.largeSample, sample.end > sample.start else {
-            return
-        }
-        record(sample)
-    }
-
-    private mutating func record(_ sample: Sample) {
-        if sample.mayUnderstate, let known = known(now: sample.end), known > sample.rate { return }
-        record(sample.rate, now: sample.end)
+        defer { isRelayed = false }
+        guard let sample = sample.take(), let rate = sample.average,
+            sample.bytes >= (sample.isLong ? Self.smallSample : Self.largeSample)
+        else { return }
+        if isRelayed || sample.isInSlowStart, let known = known(now: sample.end), known > rate { return }
+        record(rate, now: sample.end)
     }
 }

@@ -1,4 +1,5 @@
 import FetchPlanning
+import Gossip
 import NIOCore
 import Support
 import Synchronization
@@ -9,9 +10,7 @@ final class SenderLink: Sendable {
     private struct State {
         var layers = 0
         var layerBytes: Int64 = 0
-        var streams = 0
-        var meter = RateMeter()
-        var rate: (value: Double, at: ContinuousClock.Instant)?
+        var estimate = RateEstimate()
         var roundTrip = 0.0
         var verdict: (isSlow: Bool, until: ContinuousClock.Instant)?
 
@@ -41,13 +40,10 @@ final class SenderLink: Sendable {
 
         init(_ link: SenderLink) {
             self.link = link
-            link.state.withLock { state in
-                if state.streams == 0 { state.meter = RateMeter() }
-                state.streams += 1
-            }
+            link.state.withLock { $0.estimate.begin(roundTrip: .seconds($0.roundTrip), now: link.now) }
         }
 
-        deinit { link.state.withLock { $0.streams -= 1 } }
+        deinit { link.state.withLock { $0.estimate.end(now: link.now) } }
 
         func record(_ count: Int) { link.record(count) }
     }
@@ -77,21 +73,23 @@ final class SenderLink: Sendable {
     /// In seconds.
     var roundTrip: Double { state.withLock { $0.roundTrip } }
 
+    private var now: GossipTime { GossipTime() + (clock.now - created) }
+
     /// Records received bytes. They measure the link only while a `Stream` keeps it in use.
     func record(_ count: Int) {
         state.withLock { state in
-            guard state.streams > 0,
-                let rate = state.meter.record(
-                    count, at: clock.seconds(since: created), roundTrip: state.roundTrip)
-            else { return }
-            state.rate = (rate, clock.now)
+            let now = now
+            state.estimate.received(Int64(count), now: now)
+            guard let (rate, time) = state.estimate.steady, time == now else { return }
             state.remember(isSlow: rate < Pacer.deltaRate, now: clock.now)
         }
     }
 
     /// Returns the latest rate in bytes per second, unless it is older than `start`.
     func rate(since start: ContinuousClock.Instant) -> Double? {
-        state.withLock { $0.rate.flatMap { $0.at >= start ? $0.value : nil } }
+        state.withLock {
+            $0.estimate.steady.flatMap { $0.at >= GossipTime() + (start - created) ? $0.rate : nil }
+        }
     }
 
     /// Returns how long a client can wait without missing its time limit, as far as the link is known.
@@ -105,7 +103,7 @@ final class SenderLink: Sendable {
     func needsPacing(
         knownRate: Double? = nil,
         isNearby: () async throws -> Bool,
-        probe: () async throws -> (result: LinkProbe.Result, roundTrip: Double)
+        probe: () async throws -> (result: ProbeResult, roundTrip: Double)
     ) async throws -> Bool {
         guard state.withLock({ $0.layerBytes >= Self.smallestPaced }) else { return false }
         return try await probing.withPermit {

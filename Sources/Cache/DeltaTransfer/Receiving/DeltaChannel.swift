@@ -37,33 +37,34 @@ extension DeltaChannel {
 
     /// Measures the link with padding, because the sender may not have the layer yet.
     private func probe(_ request: DeltaRequest, over link: SenderLink) async throws
-        -> (result: LinkProbe.Result, roundTrip: Double)
+        -> (result: ProbeResult, roundTrip: Double)
     {
         let clock = link.clock
-        var (probe, start) = (LinkProbe(isWhole: !isUpstream), clock.now)
-        var roundTrip: Double?
-        func record(_ bytes: [UInt8]) {
-            roundTrip = roundTrip ?? clock.seconds(since: start)
-            probe.record(bytes.count, at: clock.seconds(since: start))
+        let start = clock.now
+        var parts: [(count: Int, time: Duration)] = []
+        func record(_ bytes: [UInt8]) { parts.append((bytes.count, clock.now - start)) }
+        func result(roundTrip: Duration) -> ProbeResult {
+            ProbeResult(of: parts, isWhole: !isUpstream, roundTrip: roundTrip, slowRate: link.slowRate)
         }
         if link.isTunnel {
             // One tunneled reply would pause for a round trip after its first part, which refills a rate limiter.
             try await withThrowingTaskGroup(of: [UInt8].self) { group in
                 // The sizes differ because a parent joins identical requests.
                 for number in 0..<3 {
-                    group.addTask { try await call(.padding(LinkProbe.size / 3 - number), request).bytes }
+                    group.addTask { try await call(.padding(ProbeResult.size / 3 - number), request).bytes }
                 }
                 for try await bytes in group { record(bytes) }
             }
         } else {
-            try await send(.padding(LinkProbe.size), request, receive: record)
+            try await send(.padding(ProbeResult.size), request, receive: record)
         }
-        if probe.result(roundTrip: 0, slowRate: link.slowRate) == .fast { return (.fast, roundTrip ?? 0) }
+        let firstReply = parts.first?.time ?? .zero
+        if result(roundTrip: .zero) == .fast { return (.fast, firstReply / .seconds(1)) }
         // The first reply may have waited for a connection.
-        start = clock.now
+        let asked = clock.now
         try await send(.padding(0), request) { _ in }
-        let shortest = min(roundTrip ?? .infinity, clock.seconds(since: start))
-        return (probe.result(roundTrip: shortest, slowRate: link.slowRate), shortest)
+        let shortest = min(firstReply, clock.now - asked)
+        return (result(roundTrip: shortest), shortest / .seconds(1))
     }
 
     /// Returns whether a round trip takes less than a millisecond. Several are timed, because either node may be busy.

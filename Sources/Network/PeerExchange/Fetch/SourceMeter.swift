@@ -109,9 +109,8 @@ package final class SourceMeter: Sendable {
 
     // MARK: measurements
 
-    /// - Parameter delay: the time before any of the request's bytes can arrive.
-    package func begin(at source: SourceID, delay: Duration = .zero) -> Request {
-        update(source) { $0.rate.begin(delay: delay, now: $1) }
+    package func begin(at source: SourceID) -> Request {
+        update(source) { $0.rate.begin(now: $1) }
         return Request(self, source)
     }
 
