@@ -55,7 +55,7 @@ struct FetchPeer: Sendable {
     private(set) var failures = 0
     /// When the last series of failures began, and its length.
     private var outage: (since: GossipTime, count: Int)?
-    private var notBefore = GossipTime()
+    private(set) var notBefore = GossipTime()
 
     init(_ node: NodeID, _ estimate: SourceEstimate, pieceCount: Int) {
         (self.node, self.estimate) = (node, estimate)

@@ -45,6 +45,8 @@ package struct FetchPlan: Sendable {
     package static let pieceLength: Int64 = 1 << 20
     /// The number of new bytes that count as a peer's progress before it completes a piece.
     private static let growth: Int64 = 16 << 10
+    /// The interval at which outstanding requests are compared with what other peers could do.
+    private static let reviewInterval = Duration.milliseconds(20)
 
     package var limits: Limits
     package var ranking: SourceRanking
@@ -162,14 +164,27 @@ package struct FetchPlan: Sendable {
 
     // MARK: requests
 
-    /// Returns the requests to send now. Call it after each event, and every few milliseconds while a response
-    /// may be late.
+    /// Returns the requests to send now. Call it after each event, and at `nextWake`.
     /// - Parameter reader: the lowest offset at which a reader is waiting.
     package mutating func requests(reader: Int64, now: GossipTime, rng: inout GossipRandom) -> [Request] {
         let nearest = nearestRemote(now: now)
         bottleneck.advance(peers, nearest: nearest, missing: ledger.missingBytes, now: now)
         let round = FetchRound(self, nearest: nearest, reader: reader, now: now)
         return round.run(&self, rng: &rng)
+    }
+
+    /// Returns when `requests` may have news although no event has occurred.
+    package func nextWake(after now: GossipTime) -> GossipTime {
+        let retry = peers.lazy.filter { !$0.isDropped }.map(\.notBefore).filter { $0 > now }.min()
+        // A peer's rate falls with its silence, so another one may take over its work at any moment.
+        let isContested = peers.count > 1 && peers.contains { !$0.pending.isEmpty }
+        return min(retry ?? .distantFuture, isContested ? now + Self.reviewInterval : .distantFuture)
+    }
+
+    /// Returns whether a request to a peer may take long without keeping the others from its bytes.
+    package func mayWait(for node: NodeID) -> Bool {
+        // Other zones repeat nothing over a link on which bytes matter.
+        !ranking.savesBytes || !peers.contains { $0.node != node && $0.isRemote && !$0.isDropped }
     }
 
     /// Returns a peer that has been found to fill a shared link since the last call (`SourceEstimate.fillsLink`).

@@ -66,7 +66,7 @@ import Testing
 
     @Test func distinguishesBusyHoldersFromExhaustedHolders() throws {
         var (mute, full) = (course(), course())
-        mute.recordBusyPeer()
+        mute.noteBusy(nodes[0])
         let early = mute.failure(now: time(3000))
         let late = mute.failure(now: time(3001))
         #expect(early == nil && late == .busy)
@@ -77,6 +77,41 @@ import Testing
         }
         let (soon, later) = (full.failure(now: time(3000)), full.failure(now: time(3001)))
         #expect(soon == nil && later == .busy)
+    }
+
+    @Test func waitsForCompleteHolderThatIsHashing() throws {
+        var course = course()
+        try course.note(nodes[0], has: nil, nil, isFed: false, now: time(0))
+        course.noteHashing(nodes[0])
+        let waiting = course.failure(now: time(20_000))
+        #expect(waiting == nil && course.nextWake(after: time(20_000)) == .distantFuture)
+        course.noteUnanswered(nodes[0])
+        let silent = course.failure(now: time(20_000))
+        #expect(silent == .stalled)
+    }
+
+    @Test(arguments: [false, true])
+    func waitsForSlowPiecesOnlyOfCompleteCopy(isComplete: Bool) throws {
+        var course = course()
+        var rng = GossipRandom()
+        try course.note(
+            nodes[0], has: isComplete ? nil : [0..<Self.size], list(by: 0), isFed: false, now: time(0))
+        let queries = course.queries(reader: 0, now: time(0), rng: &rng)
+        #expect(queries.map(\.allowsWork) == [isComplete, isComplete])
+        for query in queries { course.end(query, .failed("timeout"), now: time(15_000)) }
+        #expect(course.queries(reader: 0, now: time(16_000), rng: &rng).map(\.allowsWork) == [false, false])
+    }
+
+    @Test func wakesForRetryAndForIdleLimit() throws {
+        var course = course()
+        var rng = GossipRandom()
+        #expect(course.nextWake(after: time(0)) == time(301))
+        try course.note(nodes[0], has: nil, list(by: 0), isFed: false, now: time(0))
+        let queries = course.queries(reader: 0, now: time(0), rng: &rng)
+        #expect(course.nextWake(after: time(0)) == time(20), "another peer may take over")
+        for query in queries { course.end(query, .busy(.milliseconds(200)), now: time(10)) }
+        #expect(course.nextWake(after: time(10)) == time(210))
+        #expect(course.nextWake(after: time(210)) == time(3011))
     }
 
     @Test func reportsAndReplacesSupplierThatContradictsOwnList() throws {

@@ -1,5 +1,6 @@
 import Gossip
 import PeerExchange
+import ServerTesting
 import Support
 import Synchronization
 import Testing
@@ -53,7 +54,9 @@ import Testing
 
     private let pieceLists: PieceListStore
 
-    init() throws { pieceLists = PieceListStore(credentials: try TestRoot().credentials()) }
+    init() throws {
+        pieceLists = PieceListStore(credentials: try TestRoot().credentials(), clock: ManualClock())
+    }
 
     @Test(arguments: [false, true])
     func discardsListOfEarlierCorruptDownload(isCached: Bool) async throws {

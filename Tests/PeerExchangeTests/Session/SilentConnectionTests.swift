@@ -2,6 +2,7 @@ import Gossip
 import Logging
 import NIOPosix
 import PeerExchange
+import Support
 import Synchronization
 import Testing
 
@@ -63,6 +64,41 @@ struct SilentConnectionTests {
         #expect(try await bench.call() == .ok([1]))
         #expect(relay.count == 2)
         await bench.stop(relay)
+    }
+
+    @Test func leavesSilentPeerAlthoughCallAllowsWork() async throws {
+        let bench = try await Bench()
+        let relay = try await bench.relay()
+        #expect(try await bench.call() == .ok([1]))
+        try await relay.forget()
+        let timeout = CallTimeout(silence: .milliseconds(200), inAll: .seconds(3600)).allowingWork(
+            for: .seconds(3600))
+        await #expect(throws: PeerFailure.timedOut) {
+            try await bench.connections.call(.ping, of: bench.called.id, within: timeout)
+        }
+        await bench.stop(relay)
+    }
+
+    @Test func waitsForSlowPeerThatAnswersPings() async throws {
+        let root = try TestRoot()
+        let pings = Watched(0)
+        let slow = try await TestMember(try root.credentials()) { request, _ in
+            guard request != .ping else {
+                pings.update { $0 += 1 }
+                return .ok([])
+            }
+            // The fourth ping comes after the call's limit for silence.
+            _ = try? await pings.wait { $0 >= 4 }
+            return .ok([1])
+        }
+        let caller = try await TestMember(
+            try root.credentials(), seeds: [.init(endpoint: slow.endpoint, node: slow.id)])
+        #expect(await caller.sees([slow.id]))
+        let reply = try await caller.connections.call(
+            .hosting([0]), of: slow.id, within: .piece(.seconds(3)).allowingWork(for: .seconds(3600)))
+        #expect(reply == .ok([1]))
+        await caller.stop()
+        await slow.stop()
     }
 
     @Test func dialsNewAddressDespiteOpenConnection() async throws {

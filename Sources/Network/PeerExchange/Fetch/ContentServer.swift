@@ -116,6 +116,9 @@ package final class ContentServer: Sendable {
                 found.bytes = try await body.read(0..<size)
             } else if let size = body.metadata.size, knownPieces < PieceList.pieceCount(of: size) {
                 found.pieces = try await pieceLists.part(of: body, after: knownPieces)
+                if found.pieces == nil, body.isComplete, pieceLists.isHashing(body.transfer) {
+                    return .busy(100)
+                }
             }
             return .ok(found.encoded)
         }

@@ -4,6 +4,12 @@ internal import Support
 /// Reads a body from peers one piece after another, at the pace of its caller. The pieces are not verified, so
 /// the caller must verify the whole body.
 package struct OrderedReader: Sendable {
+    private enum Outcome {
+        case bytes([UInt8])
+        case busy
+        case failed
+    }
+
     /// The bytes with which peers are compared. They exceed the usual burst of a traffic shaper.
     private static let trialSize: Int64 = 128 << 10
 
@@ -34,6 +40,7 @@ package struct OrderedReader: Sendable {
     package var sender: NodeID? { nodes.first }
 
     /// Returns the bytes up to the end of the next piece, or nil at the end of the range.
+    /// - Throws: `busy` if the peers that are left are busy. The call may then be repeated.
     package mutating func next() async throws(PeerTransferFailure) -> [UInt8]? {
         guard !unread.isEmpty else { return nil }
         let piece = Int(unread.lowerBound / PeerExchange.pieceLength)
@@ -48,14 +55,16 @@ package struct OrderedReader: Sendable {
                 return bytes
             }
         }
-        while let node = nodes.first {
-            if let bytes = await read(range, at: node) {
+        for node in nodes {
+            let outcome = await read(range, at: node)
+            if case .bytes(let bytes) = outcome {
                 unread = range.upperBound..<unread.upperBound
                 return bytes
             }
             nodes.removeFirst()
+            if case .busy = outcome { nodes.append(node) }
         }
-        throw .nobodyLeft("none sent the bytes at offset \(range.lowerBound)")
+        throw nodes.isEmpty ? .nobodyLeft("none sent the bytes at offset \(range.lowerBound)") : .busy
     }
 
     /// Requests a range from all peers, and returns the first response.
@@ -67,7 +76,8 @@ package struct OrderedReader: Sendable {
                     (
                         node,
                         try? await caller.part(
-                            range, of: ask, transfer, from: node, within: .piece(timeout.piece))
+                            range, of: ask, transfer, from: node,
+                            within: .piece(timeout.piece).allowingWork(for: timeout.work))
                     )
                 }
             }
@@ -79,34 +89,40 @@ package struct OrderedReader: Sendable {
     }
 
     /// Waits for the range while the peer's own download of the body makes progress.
-    private func read(_ range: Range<Int64>, at node: NodeID) async -> [UInt8]? {
-        var (known, deadline) = (Int64(0), clock.now + timeout.feeding)
-        while clock.now < deadline, !Task.isCancelled {
-            let request = PeerRequest.bytes(ask, transfer, range)
-            switch try? await caller.callWithRetries(
-                request, of: node, within: .piece(timeout.piece), clock: clock)
-            {
-            case .ok(let bytes)?: return bytes.count == range.count ? bytes : nil
+    private func read(_ range: Range<Int64>, at node: NodeID) async -> Outcome {
+        var known: Int64 = 0
+        var deadline = clock.now + timeout.feeding
+        while !Task.isCancelled {
+            switch await call(.bytes(ask, transfer, range), of: node, within: .piece(timeout.piece)) {
+            case .ok(let bytes)?: return bytes.count == range.count ? .bytes(bytes) : .failed
+            case .busy?: return .busy
             case .notCached?: break
-            default: return nil
+            default: return .failed
             }
-            guard let present = await presentBytes(at: node, beyond: known) else { return nil }
-            if present > known { (known, deadline) = (present, clock.now + timeout.feeding) }
+            let poll = PeerRequest.find(
+                ask, knownBytes: known, knownPieces: PieceList.pieceCount(of: size),
+                timeout: UInt32(timeout.poll / .milliseconds(1)), wantsBytes: false)
+            let reply = await call(poll, of: node, within: .small(timeout.answer + timeout.poll))
+            if case .busy? = reply { return .busy }
+            guard case .ok(let encoded)? = reply, let found = try? FindResponse(parsing: encoded),
+                found.transfer == transfer
+            else { return .failed }
+            let present = found.present.reduce(0) { $0 + $1.upperBound - $1.lowerBound }
+            if present > known {
+                known = present
+                deadline = clock.now + timeout.feeding
+            } else if !found.isFed || clock.now >= deadline {
+                return .failed
+            }
             try? await clock.sleep(for: .milliseconds(5))
         }
-        return nil
+        return .failed
     }
 
-    /// Returns the number of bytes that the peer has, or nil if it will get no more.
-    private func presentBytes(at node: NodeID, beyond known: Int64) async -> Int64? {
-        let request = PeerRequest.find(
-            ask, knownBytes: known, knownPieces: PieceList.pieceCount(of: size),
-            timeout: UInt32(timeout.poll / .milliseconds(1)), wantsBytes: false)
-        let reply = try? await caller.call(request, of: node, within: .small(timeout.answer + timeout.poll))
-        guard case .ok(let encoded)? = reply, let found = try? FindResponse(parsing: encoded),
-            found.transfer == transfer
-        else { return nil }
-        let present = found.present.reduce(0) { $0 + $1.upperBound - $1.lowerBound }
-        return found.isFed || present > known ? present : nil
+    private func call(_ request: PeerRequest, of node: NodeID, within limit: CallTimeout) async
+        -> PeerReply?
+    {
+        try? await caller.callWithRetries(
+            request, of: node, within: limit.allowingWork(for: timeout.work), clock: clock)
     }
 }

@@ -6,7 +6,8 @@ internal import Support
 
 /// Asks given members for content.
 extension PeerNetwork {
-    private static let answerWithin = Duration.seconds(2)
+    /// How long a small object is awaited from members that are busy or slow.
+    private static let objectTimeout = Duration.seconds(10)
 
     enum SearchTarget<FindResponse: Sendable>: Sendable {
         case found(FindResponse, at: NodeID)
@@ -37,13 +38,14 @@ extension PeerNetwork {
         // A second response with content would cross a link on which bytes matter.
         let isCostly = wantsBytes && meter.ranking.savesBytes && members.contains { $0.kind != .neighbor }
         let ping: @Sendable (NodeID) async -> Bool = { [caller] in
-            (try? await caller.call(.ping, of: $0, within: .small(Self.answerWithin))) != nil
+            await caller.answersPing($0, within: FindCalls.answerWithin)
         }
+        let demoted = members.filter(\.isDemoted).compactMap(\.id.node)
         let search = HedgedSearch(
             members: Array(members.prefix(SourceSelection.askedLimit)),
-            grace: isCostly ? Self.answerWithin : .milliseconds(wantsBytes ? 50 : 20),
+            grace: isCostly ? FindCalls.answerWithin : .milliseconds(wantsBytes ? 50 : 20),
             ping: wantsBytes ? nil : ping, clock: clock
-        ) { await self.find(request, at: $0, wantsBytes: wantsBytes) }
+        ) { await self.find(request, at: $0, wantsBytes: wantsBytes, isDemoted: demoted.contains($0)) }
         let result: SearchTarget<Value>? = await search.first { answer, node in
             switch answer {
             case .found(let found):
@@ -63,41 +65,63 @@ extension PeerNetwork {
         Object
     > {
         let members = await estimates(of: Array(nodes.prefix(SourceSelection.askedLimit)))
-        return await findFirst(request, at: members, wantsBytes: true) { found, node, _ -> Object? in
+        var isBusy = false
+        let result = await findFirst(request, at: members, wantsBytes: true) { found, node, _ -> Object? in
             guard found.isComplete, let size = found.metadata.size, size <= Int64(limit) else { return nil }
             var bytes = found.bytes
-            if bytes == nil { bytes = await read(request, found.transfer, size: size, at: node) }
+            if bytes == nil {
+                switch await read(request, found.transfer, size: size, at: node) {
+                case .success(let read): bytes = read
+                case .failure(.busy): isBusy = true
+                case .failure: gossip.observed(node, .failed)
+                }
+            }
             guard let bytes, Int64(bytes.count) == size else { return nil }
             return Object(bytes: bytes, metadata: found.metadata, peer: node)
         }
+        if isBusy, case .nothing(let silent, _) = result { return .nothing(silent: silent, isBusy: true) }
+        return result
     }
 
     /// Fetches a small object from the member that reported it.
     package func whole(_ request: ContentRequest, limit: Int, at node: NodeID) async -> Object? {
-        guard case .found(let object, _) = await whole(request, limit: limit, from: [node]) else {
-            return nil
+        await retryingWhileBusy { () -> (Object?, isBusy: Bool) in
+            switch await whole(request, limit: limit, from: [node]) {
+            case .found(let object, _): (object, false)
+            case .nothing(_, let isBusy): (nil, isBusy)
+            case .denied: (nil, false)
+            }
         }
-        return object
+    }
+
+    /// Repeats a search for a small object while its holders are busy, for up to `objectTimeout`.
+    func retryingWhileBusy<Value>(_ search: () async -> (Value, isBusy: Bool)) async -> Value {
+        let deadline = clock.now + Self.objectTimeout
+        while true {
+            let (value, isBusy) = await search()
+            guard isBusy, clock.now < deadline, (try? await clock.sleep(for: .milliseconds(100))) != nil
+            else { return value }
+        }
     }
 
     private func read(_ request: ContentRequest, _ transfer: TransferKey, size: Int64, at node: NodeID) async
-        -> [UInt8]?
+        -> Result<[UInt8], PeerTransferFailure>
     {
         var bytes: [UInt8] = []
         while Int64(bytes.count) < size {
             let start = Int64(bytes.count)
             let range = start..<min(size, start + PeerExchange.pieceLength)
-            guard
-                case .ok(let part)? = try? await caller.callWithRetries(
-                    .bytes(request, transfer, range), of: node, within: .piece(.seconds(3)), clock: clock),
-                Int64(part.count) == range.upperBound - range.lowerBound
-            else {
-                gossip.observed(node, .failed)
-                return nil
+            switch try? await caller.callWithRetries(
+                .bytes(request, transfer, range), of: node,
+                within: .piece(.seconds(3)).allowingWork(for: Self.objectTimeout),
+                clock: clock)
+            {
+            case .ok(let part)? where part.count == range.count: bytes += part
+            case .busy?: return .failure(.busy)
+            default: return .failure(.nobodyLeft("\(node) did not send the bytes at offset \(start)"))
             }
-            bytes += part
         }
-        return bytes
+        return .success(bytes)
     }
 
     private enum Answer: Sendable {
@@ -111,15 +135,19 @@ extension PeerNetwork {
 
     /// - Parameter wantsBytes: whether small content should be returned inline; otherwise the response
     ///   contains the start of the piece list.
-    private func find(_ contentRequest: ContentRequest, at node: NodeID, wantsBytes: Bool) async -> Answer {
+    private func find(_ contentRequest: ContentRequest, at node: NodeID, wantsBytes: Bool, isDemoted: Bool)
+        async -> Answer
+    {
         let request = PeerRequest.find(
             contentRequest, knownBytes: 0, knownPieces: 0, timeout: 0, wantsBytes: wantsBytes)
         do {
-            let timeout = CallTimeout.small(Self.answerWithin)
+            var timeout = CallTimeout(silence: FindCalls.answerWithin, inAll: Self.objectTimeout)
+            // A member whose disk hangs must not hold up each of a build's many small files for that long.
+            if !isDemoted { timeout.work = Self.objectTimeout }
             let reply =
                 wantsBytes
                 ? try await caller.callWithRetries(request, of: node, within: timeout, clock: clock)
-                : try await caller.call(request, of: node, within: timeout)
+                : try await findCalls.call(request, of: node)
             switch reply {
             case .ok(let encoded):
                 let found = try FindResponse(parsing: encoded)

@@ -69,11 +69,13 @@ extension PeerNetwork {
         let timeout = waits ? SourceSelection.timeout : .zero
         var search = SourceSearch()
         search.children = children
-        let result = await seek(request, await rank(request, search, for: 0), search, timeout: timeout) {
-            nodes, _ in
-            await self.whole(request, limit: limit, from: nodes)
+        return await retryingWhileBusy {
+            let ranked = await rank(request, search, for: 0)
+            let result = await seek(request, ranked, search, timeout: timeout) { nodes, _ in
+                await self.whole(request, limit: limit, from: nodes)
+            }
+            return ((result.found?.0, result.lease), result.found == nil && result.isBusy)
         }
-        return (result.found?.0, result.lease)
     }
 
     /// Ranks the members that are known to have the content, together with the servers of the search.

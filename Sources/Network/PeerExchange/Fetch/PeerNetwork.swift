@@ -23,6 +23,7 @@ package final class PeerNetwork: Sendable {
     let revocations: RevocationAge?
     let logger: Logger
     let leases: ClusterLeases
+    let findCalls: FindCalls
 
     package init(
         gossip: any PeerDirectory, caller: any PeerCaller, pieceLists: PieceListStore,
@@ -35,6 +36,7 @@ package final class PeerNetwork: Sendable {
         (self.meter, self.revocations) = (meter, revocations)
         (self.gossip, self.caller, self.pieceLists) = (gossip, caller, pieceLists)
         (self.counters, self.logger) = (counters, logger)
+        findCalls = FindCalls(caller: caller, clock: clock)
         leases = ClusterLeases(gossip: gossip, caller: caller, clock: clock) { meter.isLinkMetered }
         services.handle(.leases) { [owner = leases.owner] in await owner.answer($0, from: $1) }
     }

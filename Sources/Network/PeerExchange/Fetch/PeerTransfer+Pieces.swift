@@ -32,9 +32,11 @@ extension PeerTransfer {
 
     func fetch(_ query: PeerTransferState.Query) async -> Outcome {
         let (node, range) = (query.request.node, query.request.range)
+        let limit = CallTimeout.piece(timeout.piece).allowingWork(
+            for: query.allowsWork ? timeout.work : .zero)
         let reply: PeerReply
         do throws(PeerFailure) {
-            reply = try await caller.part(range, of: ask, transfer, from: node, within: .piece(timeout.piece))
+            reply = try await caller.part(range, of: ask, transfer, from: node, within: limit)
         } catch {
             if !Task.isCancelled { observe(node, .failed) }
             return .failed("\(error)")

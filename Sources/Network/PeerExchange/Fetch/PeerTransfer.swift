@@ -2,7 +2,6 @@ package import ChunkStore
 package import FetchPlanning
 package import Gossip
 package import Support
-internal import Synchronization
 
 /// Downloads one body from peers: runs the fetch plan, verifies each piece against the signed piece list, and
 /// writes it at its offset.
@@ -10,6 +9,10 @@ package final class PeerTransfer: Sendable {
     package struct Timeouts: Sendable {
         /// How long a peer with outstanding pieces may send nothing.
         package var piece: Duration = .seconds(3)
+        /// Like `piece`, while a peer with the whole body answers pings. It ends the wait for a disk that hangs.
+        package var work: Duration = .seconds(15)
+        /// How long such a peer may take for a part of the piece list.
+        package var hashing: Duration = .seconds(30)
         /// A peer that does not respond for this long is dropped.
         package var answer: Duration = .seconds(2)
         /// How long a response may be queued behind pieces from the same peer.
@@ -49,7 +52,11 @@ package final class PeerTransfer: Sendable {
         /// The peer does not have the body or is unreachable.
         case gone(NodeID, String)
         /// A peer is too busy to report its ranges.
-        case busy
+        case busy(NodeID)
+        /// A peer with the whole body has been asked for more of the piece list.
+        case hashing(NodeID)
+        /// A request for a peer's ranges or list has failed.
+        case unanswered(NodeID)
         case response(PeerTransferState.Query, Outcome)
         case verified(PieceAssembly.Piece, digest: [UInt8], PeerTransferState.Verdict)
         /// Bytes of a slow partial piece, copied from a member at an offset; nil if the member does not serve
@@ -85,9 +92,8 @@ package final class PeerTransfer: Sendable {
     let timeout: Timeouts
     let clock: any MonotonicClock
     let observe: @Sendable (NodeID, PeerObservation) -> Void
-    private let penalize: @Sendable (NodeID, String) -> Void
-    /// The peer that supplies the piece list, and the number of digests received from it.
-    private let list: Mutex<(supplier: NodeID?, known: Int)>
+    let penalize: @Sendable (NodeID, String) -> Void
+    let list: Watched<HolderPoll.List>
 
     /// - Parameters:
     ///   - found: the response from `first`, with the start of a piece list.
@@ -124,7 +130,7 @@ package final class PeerTransfer: Sendable {
         self.clock = clock
         self.observe = observe
         self.penalize = penalize
-        list = Mutex((first, 0))
+        list = Watched(HolderPoll.List(supplier: first, known: 0))
     }
 
     /// Whether the first peer has the whole body.
@@ -141,7 +147,7 @@ package final class PeerTransfer: Sendable {
             pieceLists.retire(transfer) { arriving?.hasFailed ?? true }
         }
         let (events, inbox) = AsyncStream.makeStream(of: Event.self)
-        try await withThrowingTaskGroup(of: Void.self) { group in
+        try await withThrowingDiscardingTaskGroup { group in
             defer {
                 inbox.finish()
                 group.cancelAll()
@@ -150,13 +156,6 @@ package final class PeerTransfer: Sendable {
                 group.addTask { await self.follow(node, known: position == 0 ? self.begun : nil, inbox) }
             }
             if holders.more != nil { group.addTask { await self.recruit(inbox) } }
-            group.addTask {
-                // Only a second peer can make up for a late response.
-                let interval = Duration.milliseconds(self.starters.count > 1 ? 20 : 50)
-                await PeriodicTask.run(every: interval, starting: .afterInterval, clock: self.clock) {
-                    inbox.yield(.tick)
-                }
-            }
             try await processEvents(events, inbox, ingest, reading, &group)
         }
     }
@@ -178,16 +177,16 @@ package final class PeerTransfer: Sendable {
 
     private func processEvents(
         _ events: AsyncStream<Event>, _ inbox: AsyncStream<Event>.Continuation, _ ingest: Ingest,
-        _ reading: @Sendable () -> Int64, _ group: inout ThrowingTaskGroup<Void, any Error>
+        _ reading: @Sendable () -> Int64, _ group: inout ThrowingDiscardingTaskGroup<any Error>
     ) async throws {
         let start = clock.now
-        var now: GossipTime { GossipTime() + (clock.now - start) }
+        var time = RunningTime()
         var rng = GossipRandom()
         let present = ingest.present
         var course = PeerTransferState(
             transfer, size: size, from: starters, isFed: begun.isFed || begun.isFollowing, present: present,
             ranking: holders.ranking,
-            in: cluster, timeout, now: now)
+            in: cluster, timeout, now: GossipTime())
         var assembly = PieceAssembly(size: size, arriving: ArrivingBytes.current)
         for (number, parts) in await begunPieces(in: ingest, present: present) {
             course.resume(number, gaps: parts.gaps)
@@ -200,6 +199,7 @@ package final class PeerTransfer: Sendable {
         }
         for await event in events {
             try Task.checkCancellation()
+            let now = time.now(at: GossipTime() + (clock.now - start))
             switch event {
             case .found(let node, let found):
                 try course.note(
@@ -215,7 +215,9 @@ package final class PeerTransfer: Sendable {
             case .copied(let bytes, let start, let node):
                 copy.record(bytes, at: start, from: node, now: now)
             case .gone(let node, let reason): course.lose(node, reason)
-            case .busy: course.recordBusyPeer()
+            case .busy(let node): course.noteBusy(node)
+            case .hashing(let node): course.noteHashing(node)
+            case .unanswered(let node): course.noteUnanswered(node)
             case .recruited(let holder):
                 course.add(holder)
                 if let node = holder.id.node { group.addTask { await self.follow(node, known: nil, inbox) } }
@@ -238,7 +240,8 @@ package final class PeerTransfer: Sendable {
             case .refused(let error): throw error
             case .tick: break
             }
-            list.withLock { $0 = course.list }
+            let current = HolderPoll.List(supplier: course.list.supplier, known: course.list.known)
+            if list.value != current { list.update { $0 = current } }
             for effect in course.drainEffects() { perform(effect) }
             if course.isDone { return }
             if let failure = course.failure(now: now) { throw failure }
@@ -247,6 +250,12 @@ package final class PeerTransfer: Sendable {
                 reader: reading(), remotePart: caller.remotePartLimit, now: now, rng: &rng)
             {
                 group.addTask { inbox.yield(.response(query, await self.fetch(query))) }
+            }
+            if let due = time.schedule(course.nextWake(after: now), now: now) {
+                group.addTask { [clock] in
+                    try? await clock.sleep(until: start + (due - GossipTime()), tolerance: nil)
+                    inbox.yield(.tick)
+                }
             }
         }
         throw PeerTransferFailure.cancelled
@@ -292,85 +301,10 @@ package final class PeerTransfer: Sendable {
         }
     }
 
-    /// Polls a peer for its ranges until it has the whole body and the piece list is complete.
     private func follow(_ node: NodeID, known found: FindResponse?, _ inbox: AsyncStream<Event>.Continuation)
         async
     {
-        let start = clock.now
-        let isRegular = holders.ranked.prefix(ReserveSource.regularCount).contains { $0.id.node == node }
-        var reserve = isRegular || !caller.isNear(node) ? nil : ReserveSource()
-        var isWhole = false
-        func report(_ found: FindResponse) {
-            var found = found
-            if !found.isComplete {
-                found.present =
-                    reserve?.delayed(found.present, now: GossipTime() + (clock.now - start)) ?? found.present
-            }
-            isWhole = found.isComplete || found.present == [0..<size]
-            inbox.yield(.found(node, found))
-        }
-        var bytes: Int64 = 0
-        if let found {
-            report(found)
-            bytes = found.present.reduce(0) { $0 + $1.upperBound - $1.lowerBound }
-        }
-        let count = PieceList.pieceCount(of: size)
-        var failures = 0
-        // A supplier learns the digest of a piece before it has the piece, so a long poll does not delay the list.
-        var listMayContinue = true
-        while !Task.isCancelled {
-            let (supplier, pieces) = list.withLock { $0 }
-            let wantsList = node == supplier && pieces < count
-            if isWhole, !wantsList {
-                // This peer may have to supply the list later, if the supplier drops out or its list is
-                // withdrawn.
-                try? await clock.sleep(for: .milliseconds(50))
-                continue
-            }
-            do throws(PeerFailure) {
-                let wait = wantsList && listMayContinue ? .zero : timeout.poll
-                let request = PeerRequest.find(
-                    ask, knownBytes: bytes, knownPieces: wantsList ? pieces : count,
-                    timeout: UInt32(wait / .milliseconds(1)), wantsBytes: false)
-                let began = clock.now
-                let reply = try await caller.call(
-                    request, of: node,
-                    within: .init(silence: timeout.answer + timeout.poll, inAll: timeout.behind))
-                failures = 0
-                guard case .ok(let encoded) = reply else {
-                    if case .busy = reply {
-                        inbox.yield(.busy)
-                        try? await clock.sleep(for: .milliseconds(100))
-                        continue
-                    }
-                    return await giveUp(node, "unexpected response: \(reply)", inbox)
-                }
-                let answer: FindResponse
-                do throws(WireError) { answer = try FindResponse(parsing: encoded) } catch {
-                    penalize(node, "\(error)")
-                    return await giveUp(node, "\(error)", inbox)
-                }
-                guard answer.transfer == transfer, answer.metadata.size == size else {
-                    return await giveUp(node, "the content changed on the peer", inbox)
-                }
-                bytes = answer.present.reduce(0) { $0 + $1.upperBound - $1.lowerBound }
-                report(answer)
-                listMayContinue = !wantsList || answer.pieces?.digests.count ?? 0 >= PieceList.partLimit / 2
-                if reserve != nil, !wantsList, !isWhole {
-                    try? await clock.sleep(for: ReserveSource.delay)
-                } else if clock.now - began < .milliseconds(2) {
-                    // Avoid a busy loop if the peer responds immediately.
-                    try? await clock.sleep(for: .milliseconds(5))
-                }
-            } catch {
-                failures += 1
-                guard failures < 2, error == .timedOut else { return await giveUp(node, "\(error)", inbox) }
-            }
-        }
-    }
-
-    private func giveUp(_ node: NodeID, _ reason: String, _ inbox: AsyncStream<Event>.Continuation) async {
-        if !Task.isCancelled { observe(node, .failed) }
-        inbox.yield(.gone(node, reason))
+        var poll = HolderPoll(node, of: self, inbox)
+        await poll.run(after: found)
     }
 }

@@ -22,6 +22,8 @@ package struct PeerTransferState: Sendable {
         package let request: FetchPlan.Request
         /// The digest of the piece that the request is for.
         package let digest: [UInt8]
+        /// Whether the peer may take `Timeouts.work` for its response.
+        package let allowsWork: Bool
     }
 
     /// The result of a piece's verification.
@@ -44,6 +46,12 @@ package struct PeerTransferState: Sendable {
     private var awaitsRanges = false
     /// The peers that are fetching the body from upstream, or from a peer that has more of it.
     private var fed: [NodeID]
+    /// The peers that have the whole body.
+    private var complete: Set<NodeID> = []
+    /// The peers whose last request for bytes has failed.
+    private var failing: Set<NodeID> = []
+    /// The peer with the whole body that owes a part of the piece list.
+    private var hashing: NodeID?
     private var lastReason = "no peer responded"
     private var effects: [Effect] = []
 
@@ -107,7 +115,8 @@ package struct PeerTransferState: Sendable {
             case .ignored: break
             case .taken(let isNews):
                 effects.append(.share(part))
-                if isNews { progress = now }
+                // A new supplier may be slow to get to the digests that are missing.
+                if isNews || present == nil && !part.digests.isEmpty { progress = now }
                 plan.list(judge.digestCount)
             case .signedByAnother: effects.append(.forgetList)
             case .refused:
@@ -119,13 +128,27 @@ package struct PeerTransferState: Sendable {
             }
         }
         awaitsRanges = false
+        endHashing(at: node)
+        if present == nil { complete.insert(node) }
         if plan.note(present, at: node) { progress = now }
         fed.removeAll { $0 == node }
         if isFed, plan.nodes.contains(node) { fed.append(node) }
     }
 
     /// Records that a peer is too busy to report its ranges.
-    package mutating func recordBusyPeer() { awaitsRanges = true }
+    package mutating func noteBusy(_ node: NodeID) {
+        awaitsRanges = true
+        endHashing(at: node)
+    }
+
+    /// Records that a peer with the whole body has been asked for more of the piece list. The transfer waits for
+    /// that request, which has its own timeout.
+    package mutating func noteHashing(_ node: NodeID) { if node == judge.supplier { hashing = node } }
+
+    /// Records that a request for a peer's ranges or list has failed.
+    package mutating func noteUnanswered(_ node: NodeID) { endHashing(at: node) }
+
+    private mutating func endHashing(at node: NodeID) { if hashing == node { hashing = nil } }
 
     /// Drops a peer that does not have the body or is unreachable.
     package mutating func lose(_ node: NodeID, _ reason: String) {
@@ -141,9 +164,11 @@ package struct PeerTransferState: Sendable {
         -> FetchPlan.Arrival
     {
         let request = query.request
+        progress = now
         switch outcome {
         case .bytes:
-            (progress, busySince) = (now, nil)
+            busySince = nil
+            failing.remove(request.node)
             return plan.arrived(request, now: now)
         case .differs(let actual):
             plan.failed(request, now: now)
@@ -153,6 +178,7 @@ package struct PeerTransferState: Sendable {
             plan.failed(request, pause: pause, now: now)
         case .failed(let reason):
             lastReason = "\(request.node): \(reason)"
+            failing.insert(request.node)
             plan.failed(request, now: now)
         }
         return .redundant
@@ -193,6 +219,7 @@ package struct PeerTransferState: Sendable {
     }
 
     private mutating func changeSupplier() {
+        hashing = nil
         judge.switchSupplier(to: plan.nodes.first)
         effects.append(.forgetList)
     }
@@ -208,7 +235,12 @@ package struct PeerTransferState: Sendable {
     {
         plan.limits.remotePart = remotePart
         return plan.requests(reader: reader, now: now, rng: &rng).compactMap { request in
-            judge.digest(of: request.piece).map { Query(request: request, digest: $0) }
+            let waits =
+                complete.contains(request.node) && !failing.contains(request.node)
+                && plan.mayWait(for: request.node)
+            return judge.digest(of: request.piece).map {
+                Query(request: request, digest: $0, allowsWork: waits)
+            }
         }
     }
 
@@ -218,9 +250,24 @@ package struct PeerTransferState: Sendable {
         if plan.nodes.isEmpty { return .nobodyLeft(lastReason) }
         // Requests in flight have their own timeout, because a piece may take long on a slow link.
         if plan.isWaiting { progress = now }
-        let isOrphan = !awaitsRanges && !isSupplied
-        let limit = isOrphan ? timeout.orphaned : fed.isEmpty ? timeout.growth : timeout.feeding
-        guard now - progress > limit else { return nil }
+        guard hashing == nil, now - progress > idleLimit else { return nil }
         return isOrphan ? .orphaned : awaitsRanges ? .busy : .stalled
+    }
+
+    /// Returns when `queries` or `failure` may have news although no event has occurred.
+    package func nextWake(after now: GossipTime) -> GossipTime {
+        // A limit ends the transfer only once it is exceeded.
+        let margin = Duration.milliseconds(1)
+        var wake = plan.nextWake(after: now)
+        if let busySince { wake = min(wake, busySince + timeout.growth + margin) }
+        if !plan.isWaiting, hashing == nil { wake = min(wake, progress + idleLimit + margin) }
+        return wake
+    }
+
+    private var isOrphan: Bool { !awaitsRanges && !isSupplied }
+
+    /// How long the transfer continues without progress.
+    private var idleLimit: Duration {
+        isOrphan ? timeout.orphaned : fed.isEmpty ? timeout.growth : timeout.feeding
     }
 }

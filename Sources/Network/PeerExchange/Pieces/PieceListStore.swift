@@ -11,12 +11,6 @@ package final class PieceListStore: Sendable {
     /// How long a list is forwarded after its transfer.
     private static let retention = Duration.seconds(10)
 
-    private struct Own {
-        let list: PieceList
-        /// Whether the list describes a failed transfer. Later bytes under the same key may differ.
-        let isVoid: @Sendable () -> Bool
-    }
-
     /// A list that another node has signed.
     private struct Forwarded {
         var parts: [PieceList.Part] = []
@@ -40,7 +34,7 @@ package final class PieceListStore: Sendable {
     }
 
     private struct State {
-        var own: [TransferKey: Own] = [:]
+        var own: [TransferKey: OwnPieceList] = [:]
         var order: [TransferKey] = []
         var others: [TransferKey: Forwarded] = [:]
     }
@@ -83,7 +77,7 @@ package final class PieceListStore: Sendable {
     }
 
     /// Returns the part after the first `known` digests, covering the present bytes of `body`, or nil if no
-    /// further digest is available yet.
+    /// further digest is available yet. It takes at most a second, however slow the body is to read.
     package func part(of body: any LocalBody, after known: Int) async throws -> PieceList.Part? {
         guard let size = body.metadata.size else { return nil }
         let front =
@@ -95,33 +89,30 @@ package final class PieceListStore: Sendable {
             }
             if isCurrent ?? true { return other.part(after: known) }
         }
-        let own = state.withLock { $0.own[body.transfer] }
-        var list =
-            own.flatMap { $0.isVoid() ? nil : $0.list }
-            ?? PieceList(transfer: body.transfer, size: size, signer: credentials.id)
-        guard known < list.pieceCount else { return nil }
-        while list.digests.count < known + PieceList.partLimit, list.digests.count < list.pieceCount {
-            let range = PieceList.range(of: list.digests.count, size: size)
-            guard range.upperBound <= front else { break }
-            list.append(Self.digest(try await body.read(range)))
-        }
-        keep(Own(list: list, isVoid: body.hasFailed))
+        let pieceCount = PieceList.pieceCount(of: size)
+        guard known < pieceCount else { return nil }
+        let present = front >= size ? pieceCount : Int(front / PeerExchange.pieceLength)
+        let list = try await ownList(of: body, size: size)
+            .list(upTo: min(known + PieceList.partLimit, present), of: body, known: known, clock: clock)
         guard list.digests.count > known else { return nil }
         return list.part(from: known, in: credentials.cluster, key: credentials.key)
     }
 
-    private func keep(_ own: Own) {
-        let transfer = own.list.transfer
-        state.withLock { state in
-            if let known = state.own[transfer] {
-                if known.isVoid() || known.list.digests.count < own.list.digests.count {
-                    state.own[transfer] = own
-                }
-                return
-            }
-            state.own[transfer] = own
-            state.order.append(transfer)
+    /// Returns whether this node is computing further digests of a body.
+    func isHashing(_ transfer: TransferKey) -> Bool {
+        state.withLock { $0.own[transfer] }?.isHashing ?? false
+    }
+
+    private func ownList(of body: any LocalBody, size: Int64) -> OwnPieceList {
+        let transfer = body.transfer
+        let hasFailed = body.hasFailed
+        return state.withLock { state in
+            if let own = state.own[transfer], !own.isVoid { return own }
+            let own = OwnPieceList(
+                PieceList(transfer: transfer, size: size, signer: credentials.id), isVoid: hasFailed)
+            if state.own.updateValue(own, forKey: transfer) == nil { state.order.append(transfer) }
             if state.order.count > Self.limit { state.own[state.order.removeFirst()] = nil }
+            return own
         }
     }
 

@@ -32,6 +32,10 @@ extension PeerCaller {
         try await call(.bytes(request, transfer, range), of: peer, within: timeout)
     }
 
+    func answersPing(_ peer: NodeID, within silence: Duration) async -> Bool {
+        (try? await call(.ping, of: peer, within: .small(silence))) != nil
+    }
+
     package var remotePartLimit: Int64 { .max }
 
     package var begunPieces: PartialPieceStore? { nil }
@@ -45,8 +49,17 @@ package struct CallTimeout: Hashable, Sendable {
     package var silence: Duration
     /// The total timeout of the call, which applies even while data is arriving.
     package var inAll: Duration
+    /// Replaces a shorter `silence` for as long as the peer answers pings. It may have to recompress the content.
+    package var work = Duration.zero
 
     package init(silence: Duration, inAll: Duration) { (self.silence, self.inAll) = (silence, inAll) }
+
+    /// Returns the same timeouts with another limit for `work`.
+    package func allowingWork(for work: Duration) -> CallTimeout {
+        var timeout = self
+        timeout.work = work
+        return timeout
+    }
 
     /// Returns the timeouts for a small reply, which may be queued behind larger ones.
     package static func small(_ silence: Duration) -> CallTimeout {

@@ -1,3 +1,4 @@
+internal import Gossip
 internal import NIOCore
 internal import Synchronization
 
@@ -5,16 +6,9 @@ internal import Synchronization
 struct PendingCall {
     let ticket: CallHandle
     let promise: EventLoopPromise<PeerReply>
-    let begun: NIODeadline
+    /// In the session's running time.
+    let begun: GossipTime
     let timeout: CallTimeout
-    var timer: Scheduled<Void>?
-
-    /// Returns the time left until the call times out if nothing arrives.
-    /// - Parameter lastReply: when the peer last sent a large fragment of a reply to any call.
-    func rest(at now: NIODeadline, lastReply: NIODeadline) -> Duration {
-        let silence = timeout.silence - .nanoseconds((now - max(lastReply, begun)).nanoseconds)
-        return min(silence, timeout.inAll - .nanoseconds((now - begun).nanoseconds))
-    }
 }
 
 /// A handle for canceling a call.

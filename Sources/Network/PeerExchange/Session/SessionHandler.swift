@@ -27,15 +27,17 @@ final class SessionHandler: ChannelInboundHandler {
     /// The size in bytes from which a fragment counts as large, so that other replies may be queued behind
     /// it.
     private static let largeFragmentSize = 4096
-    /// When the peer last sent a large fragment of a reply to any call.
-    private var lastReply = NIODeadline.uptimeNanoseconds(0)
+    private var times = CallTimes()
+    private var time = RunningTime()
+    /// Checks the timeouts of all calls.
+    private var callTimer: Scheduled<Void>?
     private var answering = 0
     private var handshakeBytes = 0
     /// Sends the replies if they leave the zone.
     private var sender: YieldingSender?
     private var nextCall: UInt32 = 1
     /// The time since which the peer has sent nothing although a call is outstanding.
-    private var silentSince: NIODeadline?
+    private var silentSince: GossipTime?
     private var handshakeTimer: Scheduled<Void>?
     private var idleTimer: Scheduled<Void>?
     private var idleTimeout: Duration
@@ -80,7 +82,11 @@ final class SessionHandler: ChannelInboundHandler {
         guard let context else { return }
         handshakeTimer?.cancel()
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        handshakeTimer = context.eventLoop.scheduleTask(in: TimeAmount(time)) { bound.value.fail(.timedOut) }
+        let due = NIODeadline.now() + TimeAmount(time)
+        handshakeTimer = context.eventLoop.scheduleTask(deadline: due) {
+            let wasPaused = NIODeadline.now() - due > TimeAmount(RunningTime.tolerance)
+            if wasPaused { bound.value.expectNext(in: time) } else { bound.value.fail(.timedOut) }
+        }
     }
 
     private func begin(with node: NodeID) {
@@ -98,8 +104,9 @@ final class SessionHandler: ChannelInboundHandler {
             inbox.writeBuffer(&bytes)
             readFrames(context)
             // The beginning of a large frame also counts as progress on a reply.
-            if inbox.readableBytes >= Self.largeFragmentSize { lastReply = .now() }
-            silentSince = calls.isEmpty ? nil : .now()
+            let now = readTime()
+            times.noteReceived(isLarge: inbox.readableBytes >= Self.largeFragmentSize, now: now)
+            silentSince = calls.isEmpty ? nil : now
             return
         }
         follow(driver.receive(bytes.readableBytesView))
@@ -243,8 +250,9 @@ final class SessionHandler: ChannelInboundHandler {
     private func receive(_ fragment: FrameCodec.Fragment) {
         if let unproven { met(unproven) }
         touch()
-        // Small replies come from memory, so they show no progress on large ones that wait for the disk.
-        if fragment.isReply, fragment.bytes.readableBytes >= Self.largeFragmentSize { lastReply = .now() }
+        if fragment.isReply, fragment.bytes.readableBytes >= Self.largeFragmentSize {
+            times.noteReceived(isLarge: true, now: readTime())
+        }
         do throws(MessageAssembly.TooLarge) {
             guard let whole = try assembly.add(fragment) else { return }
             guard fragment.isReply else { return answerCall(fragment.call, whole) }
@@ -271,7 +279,6 @@ final class SessionHandler: ChannelInboundHandler {
     private func finishCall(_ call: UInt32, _ bytes: ByteBuffer) {
         // Discard the reply to an abandoned call.
         guard let waiting = calls.removeValue(forKey: call) else { return }
-        waiting.timer?.cancel()
         do throws(WireError) {
             waiting.promise.succeed(try PeerReply(parsing: Array(bytes.readableBytesView)))
         } catch {
@@ -391,12 +398,11 @@ final class SessionHandler: ChannelInboundHandler {
         guard failure == nil, codec != nil else {
             return promise.fail(failure ?? .closed("handshake incomplete"))
         }
-        let call = nextCall
-        nextCall = nextCall == .max ? 1 : nextCall + 1
-        let now = NIODeadline.now()
+        let call = takeCallNumber()
+        let now = readTime()
         calls[call] = PendingCall(ticket: ticket, promise: promise, begun: now, timeout: timeout)
         silentSince = silentSince ?? now
-        expect(call, in: min(timeout.silence, timeout.inAll))
+        scheduleCheck(times.nextCheck(timeout, begun: now), now: now)
         keepIfTunnel(request)
         send(request.encoded, call: call, isReply: false)
     }
@@ -406,28 +412,43 @@ final class SessionHandler: ChannelInboundHandler {
         idleTimeout = SessionLimits.tunnelIdleTimeout
     }
 
-    /// Schedules a timeout check. A reply may be queued behind others on a slow link, so a call fails only if
-    /// nothing at all has arrived or its total timeout has passed. A late reply is discarded.
-    private func expect(_ call: UInt32, in time: Duration) {
-        guard let context else { return }
+    private func takeCallNumber() -> UInt32 {
+        defer { nextCall = nextCall == .max ? 1 : nextCall + 1 }
+        return nextCall
+    }
+
+    private func readTime() -> GossipTime {
+        time.now(at: GossipTime(nanoseconds: NIODeadline.now().uptimeNanoseconds))
+    }
+
+    private func scheduleCheck(_ deadline: GossipTime, now: GossipTime) {
+        guard let context, let due = time.schedule(deadline, now: now) else { return }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        calls[call]?.timer = context.eventLoop.scheduleTask(in: TimeAmount(time)) {
-            bound.value.checkTimeout(call)
+        callTimer?.cancel()
+        callTimer = context.eventLoop.scheduleTask(deadline: .uptimeNanoseconds(due.nanoseconds)) {
+            bound.value.checkTimeouts()
         }
     }
 
-    private func checkTimeout(_ call: UInt32) {
-        guard let waiting = calls[call] else { return }
-        let now = NIODeadline.now()
-        let rest = waiting.rest(at: now, lastReply: lastReply)
-        guard rest <= .zero else { return expect(call, in: rest) }
-        // The factor allows for the session's timer starting slightly after the call's when data arrives.
-        // Close the connection: once the link recovered, it would deliver replies that had been requested
-        // again in the meantime.
-        if let silentSince, now - silentSince >= TimeAmount(limits.silenceTimeout * 0.9) {
-            return fail(.timedOut)
+    /// A reply may be queued behind others on a slow link, so a call fails only if nothing at all has arrived or its
+    /// total timeout has passed. A late reply is discarded.
+    private func checkTimeouts() {
+        let now = readTime()
+        for (call, waiting) in calls where times.deadline(waiting.timeout, begun: waiting.begun) <= now {
+            // The factor allows for the session's silence starting slightly after the call's when data arrives.
+            // Close the connection: once the link recovered, it would deliver replies that had been requested
+            // again in the meantime.
+            if let silentSince, now - silentSince >= limits.silenceTimeout * 0.9 { return fail(.timedOut) }
+            calls.removeValue(forKey: call)?.promise.fail(PeerFailure.timedOut)
         }
-        calls.removeValue(forKey: call)?.promise.fail(PeerFailure.timedOut)
+        let pingTime = calls.values.compactMap { times.pingTime($0.timeout, begun: $0.begun) }.min()
+        if let pingTime, pingTime <= now {
+            times.notePing()
+            // Only the arrival of the reply matters, so no call waits for it.
+            send(PeerRequest.ping.encoded, call: takeCallNumber(), isReply: false)
+        }
+        let next = calls.values.map { times.nextCheck($0.timeout, begun: $0.begun) }.min()
+        if let next { scheduleCheck(next, now: now) }
     }
 
     /// Abandons a call; its reply is discarded when it arrives.
@@ -435,7 +456,6 @@ final class SessionHandler: ChannelInboundHandler {
         guard let call = calls.first(where: { $0.value.ticket === ticket })?.key,
             let waiting = calls.removeValue(forKey: call)
         else { return }
-        waiting.timer?.cancel()
         waiting.promise.fail(PeerFailure.closed("the request was canceled"))
     }
 
@@ -472,14 +492,12 @@ final class SessionHandler: ChannelInboundHandler {
         if self.failure == nil { self.failure = failure }
         handshakeTimer?.cancel()
         idleTimer?.cancel()
+        callTimer?.cancel()
         ready.fail(failure)
         sender?.close(failure)
         let waiting = calls
         calls = [:]
-        for call in waiting.values {
-            call.timer?.cancel()
-            call.promise.fail(failure)
-        }
+        for call in waiting.values { call.promise.fail(failure) }
         context = nil
     }
 }
