@@ -34,9 +34,8 @@ package final class NegativeCache: Sendable {
 
     /// Returns how long to cache "not found" for content that may be about to be published. Clients that wait
     /// for it poll frequently, so the time is proportional to how long the upstream took to respond.
-    /// - Parameter start: When the upstream request was sent.
-    package static func span(since start: Instant, atLeast least: Duration) -> Duration {
-        max((.now - start) * 10, least)
+    package static func span(after responseTime: Duration, atLeast least: Duration) -> Duration {
+        max(responseTime * 10, least)
     }
 
     package func refusal(for name: ReferenceName, now: Instant) -> UpstreamErrorResponse? {

@@ -103,7 +103,7 @@ public final class GoModuleResponder: Responder {
             sources: sources,
             misses: ScopedNegativeCache(
                 lifetime: configuration.missForAtLeast ?? configuration.missFor,
-                limit: configuration.missesAtMost),
+                limit: configuration.missesAtMost, clock: coordinator.monotonicClock),
             fillLimit: configuration.fillLimit)
     }
 

@@ -35,7 +35,7 @@ struct ModuleZips: Sendable {
             guard ModuleSources.verdict(of: failure) == .none else { return opened }
             var suspected: UntrustedHolders?
             if ask?.supplier != .anyMember, let peers = coordinator.peers {
-                switch await peers.resolveName(request.name) {
+                switch await peers.resolveName(request.name, clock: coordinator.clock) {
                 case .believed(let statement):
                     return await coordinator.open(stated(request, resource, statement))
                 case .suspected(let holders): suspected = holders

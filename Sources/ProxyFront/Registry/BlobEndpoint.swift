@@ -38,7 +38,8 @@ final class BlobEndpoint: Sendable {
             source, access, manifestStore, manifestStore.coordinator
         )
         (self.settings, self.audit, self.logger) = (settings, audit, logger)
-        misses = ScopedNegativeCache(lifetime: settings.missFor, limit: settings.missesAtMost)
+        misses = ScopedNegativeCache(
+            lifetime: settings.missFor, limit: settings.missesAtMost, clock: coordinator.monotonicClock)
     }
 
     /// Returns the complete response if the blob is cached, accessible to the client and allowed without

@@ -40,7 +40,9 @@ import Testing
     }
 
     private func resolve(_ said: Said...) async throws -> String {
-        switch await Peers(said: said).resolveName(try ReferenceName("go/example.com/m@v1.0.0.zip")) {
+        switch await Peers(said: said).resolveName(
+            try ReferenceName("go/example.com/m@v1.0.0.zip"), clock: .system)
+        {
         case .believed(let statement): statement.reference.access == .public ? "public" : "private"
         case .suspected(let holders): "\(holders)"
         case .nothing: "nothing"

@@ -32,7 +32,7 @@ private final class Parent: Sendable {
     func body(
         _ tag: String? = nil,
         _ ahead: PrefetchWindow = PrefetchWindow(
-            bandwidth: BandwidthLimiter(BandwidthSchedule(usual: 256 << 10)))
+            bandwidth: BandwidthLimiter(BandwidthSchedule(usual: 256 << 10)), clock: ContinuousClock())
     ) -> TunneledBody {
         TunneledBody(
             reply(0, 64 << 10, tag: tag), from: 0, to: Int64(bytes.count), limit: .max, of: "parent", ahead
@@ -104,7 +104,8 @@ extension TunneledBody {
     /// A parent that has to fetch it would ask for what is far ahead by itself.
     @Test func startsSmallRegardlessOfPreviousThroughput() async throws {
         let (ahead, parent, other) = (
-            PrefetchWindow(bandwidth: BandwidthLimiter()), Parent(size: 2 << 20), Parent(size: 2 << 20)
+            PrefetchWindow(bandwidth: BandwidthLimiter(), clock: ContinuousClock()), Parent(size: 2 << 20),
+            Parent(size: 2 << 20)
         )
         let answering = parent.answerAll()
         defer { answering.cancel() }

@@ -71,7 +71,7 @@ package final class SumDB: Sendable {
                 let start = ContinuousClock.now
                 let answer = await ActiveLeases.during { await self.ask(module) }
                 if let name, case .failure(.upstream(.refused(let refusal))) = answer, refusal.isNotFound {
-                    let duration = NegativeCache.span(since: start, atLeast: Self.shortestMiss)
+                    let duration = NegativeCache.span(after: .now - start, atLeast: Self.shortestMiss)
                     self.misses.remember(refusal, for: name, duration: duration, now: .now)
                 }
                 return answer

@@ -84,9 +84,8 @@ package struct CopySource: Sendable {
 
     private func read(_ offered: Reference, _ consume: ([UInt8], Int64) async throws -> Void) async throws {
         for start in stride(from: 0, to: offered.size, by: Int(PeerExchange.pieceLength)) {
-            let (range, began) = (
-                start..<min(offered.size, start + PeerExchange.pieceLength), ContinuousClock.now
-            )
+            let range = start..<min(offered.size, start + PeerExchange.pieceLength)
+            let began = network.clock.now
             let reply: PeerReply
             do {
                 reply = try await network.read(range, of: offered.digest, under: offered.name, at: peer.id)
@@ -97,7 +96,7 @@ package struct CopySource: Sendable {
                 throw Failure("the peer no longer serves \(offered.name)")
             }
             try await consume(bytes, start)
-            try await pause(.now - began)
+            try await pause(network.clock.now - began)
         }
     }
 }

@@ -51,11 +51,14 @@ package final class NamePuller: Sendable {
     private let misses: ScopedNegativeCache
     let refusals: PersistentNegativeCache
     private let questions = SingleFlight<Query, Result<NamedContent, FetchFailure>>()
-    private let waits = UpstreamWaits()
+    private let waits: UpstreamWaits
+    private let clock: any MonotonicClock
 
     package init(_ settings: Settings, coordinator: FetchCoordinator, logger: Logger) {
         (self.settings, self.coordinator, self.logger) = (settings, coordinator, logger)
-        misses = ScopedNegativeCache(lifetime: settings.missFor, limit: settings.missesAtMost)
+        clock = coordinator.monotonicClock
+        waits = UpstreamWaits(clock: clock)
+        misses = ScopedNegativeCache(lifetime: settings.missFor, limit: settings.missesAtMost, clock: clock)
         refusals = PersistentNegativeCache(coordinator: coordinator, logger: logger)
     }
 
@@ -214,14 +217,18 @@ package final class NamePuller: Sendable {
 
     /// Returns whether to look for a substitute while `asked`, a request with no cached fallback, is pending.
     private func isOverdue(_ resource: some NamedResource, _ asked: OneShot<Reply>) async -> Bool {
-        let start = ContinuousClock.now
+        let start = clock.now
         // Most responses arrive long before an upstream counts as silent, and need no tasks to watch them.
-        if (try? await asked.value(within: .milliseconds(500))) != nil { return false }
+        if (try? await asked.value(until: clock.now + .milliseconds(500), clock: clock)) != nil {
+            return false
+        }
         let isOverdue = OneShot<Bool>()
         let waiting = Task { if (try? await asked.value()) != nil { isOverdue.fulfil(false) } }
         let watching = Task { [timeout = settings.timeout] in
             let isSilent = await fallsSilent(resource, since: start)
-            if !isSilent, resource.takesStatementsWhenSlow { try? await Task.sleep(until: start + timeout) }
+            if !isSilent, resource.takesStatementsWhenSlow {
+                try? await clock.sleep(until: start + timeout, tolerance: nil)
+            }
             isOverdue.fulfil(isSilent || resource.takesStatementsWhenSlow)
         }
         defer {
@@ -237,17 +244,17 @@ package final class NamePuller: Sendable {
         // Fulfilled with nil if upstream is unresponsive.
         let reply = OneShot<Reply?>()
         RequestChain.detached { reply.fulfil(await self.ask(resource, isRefresh: isRefresh)) }
-        let (upstream, start) = (resource.upstream, ContinuousClock.now)
+        let (upstream, start) = (resource.upstream, clock.now)
         let watching = Task { if await fallsSilent(resource, since: start) { reply.fulfil(nil) } }
         defer { watching.cancel() }
         let isStrict = resource.revalidation == .strict
         var waited = isStrict ? Self.extendedTimeout : settings.timeout
         do {
-            if let said = try await reply.value(within: waited) {
+            if let said = try await reply.value(until: clock.now + waited, clock: clock) {
                 waits.answered(upstream)
                 return said
             }
-            waited = .now - start
+            waited = clock.now - start
             // Probes shorten later waits, and notice the end of the outage sooner than `waits`.
             if !isStrict, !resource.isSilent { waits.timedOut(resource.name, at: upstream) }
         } catch {
@@ -315,7 +322,7 @@ package final class NamePuller: Sendable {
                 return .failure(error)
             }
         }
-        let start = ContinuousClock.now
+        let start = clock.now
         do throws(FetchFailure) {
             let content = try await resource.fetch(as: requester, over: cached)
             misses.forget(resource.name)
@@ -333,7 +340,7 @@ package final class NamePuller: Sendable {
             return .success(content)
         } catch {
             if resource.verdict(of: error) == .missing, case .upstream(.refused(let refusal)) = error {
-                let duration = NegativeCache.span(since: start, atLeast: settings.missForAtLeast)
+                let duration = NegativeCache.span(after: clock.now - start, atLeast: settings.missForAtLeast)
                 misses.remember(refusal, of: resource.name, as: requester, duration: duration)
                 // A client's own credentials may grant less access than those of others.
                 let isClients = if case .client = requester { true } else { false }
@@ -354,7 +361,7 @@ package final class NamePuller: Sendable {
     private func isOvertaken(
         _ resource: some NamedResource, over cached: NamedContent?, since start: ContinuousClock.Instant
     ) async -> Bool {
-        guard resource.isMutable, .now - start > .seconds(1),
+        guard resource.isMutable, clock.now - start > .seconds(1),
             let current = try? await coordinator.store.peekReference(resource.name)
         else { return false }
         return !current.isFromPeers && current.digest != cached?.reference.digest

@@ -71,7 +71,7 @@ extension FetchCoordinator {
     ) async rethrows -> Result {
         guard let peers else { return try await write(nil) }
         let now = clockReading
-        let took = Int64(((.now - start) / .milliseconds(1)).rounded(.up))
+        let took = Int64(((monotonicClock.now - start) / .milliseconds(1)).rounded(.up))
         return try await answerLock(for: name).locked {
             let previous = (try? await ownAnswer(for: name))?.record
             let record = NameRecord(upstreamSaid: answer, at: now, took: took, after: previous)
@@ -86,7 +86,8 @@ extension FetchCoordinator {
 
     /// Points a mutable name at stored content that a client has just pushed through this node.
     package func setPushed(_ reference: Reference) async throws {
-        try await recordUpstream(AnswerID(reference.digest), for: reference.name, since: .now) { record in
+        let now = monotonicClock.now
+        try await recordUpstream(AnswerID(reference.digest), for: reference.name, since: now) { record in
             var reference = reference
             reference.record = record
             try await store.setReference(reference)
@@ -96,7 +97,8 @@ extension FetchCoordinator {
     /// Ends the freshness of a tag whose push or deletion this node has passed on to the registry without storing it.
     /// - Parameter digest: the tag's new target, if it is known.
     package func notePassedPush(of name: ReferenceName, to digest: Digest?) async {
-        passedPushes.withLock { $0.set(.now, for: name, until: .now + .seconds(3600)) }
+        let now = monotonicClock.now
+        passedPushes.withLock { $0.set(now, for: name, until: now + .seconds(3600)) }
         await expire(name, unless: digest)
         if let digest, let peers {
             Task {
@@ -126,7 +128,7 @@ extension FetchCoordinator {
 
     /// Returns when a push of the name last passed through this node, if that was recently.
     func lastPassedPush(of name: ReferenceName) -> ContinuousClock.Instant? {
-        passedPushes.withLock { $0.value(for: name, now: .now) }
+        passedPushes.withLock { $0.value(for: name, now: monotonicClock.now) }
     }
 
     /// Notes that a trusted neighbor's upstream has just given `answer`. If this node has another one, its next

@@ -70,11 +70,11 @@ extension PeerClient {
     }
 
     /// Resolves an immutable name that this node lacks and cannot verify, while its upstream is unreachable.
-    package func resolveName(_ name: ReferenceName) async -> PeerNameResult {
+    package func resolveName(_ name: ReferenceName, clock: StoreClock) async -> PeerNameResult {
         let answers = await answers(about: name, orNotFound: nil, .thorough).filter {
             !$0.statement.isNotFound
         }
-        let now = ClockReading(wall: StoreClock.system.milliseconds())
+        let now = ClockReading(wall: clock.milliseconds())
         if let verdict = PeerVerdict(answers, over: nil, at: now) { return .believed(verdict.statement) }
         return UntrustedHolders(answers).map(PeerNameResult.suspected) ?? .nothing
     }

@@ -6,8 +6,10 @@ import Upstream
 package struct ScopedNegativeCache: Sendable {
     private let anybody: NegativeCache
     private let node: NegativeCache
+    private let clock: any MonotonicClock
 
-    package init(lifetime: Duration, limit: Int) {
+    package init(lifetime: Duration, limit: Int, clock: any MonotonicClock) {
+        self.clock = clock
         anybody = NegativeCache(lifetime: lifetime, limit: limit)
         node = NegativeCache(lifetime: lifetime, limit: limit)
     }
@@ -22,14 +24,14 @@ package struct ScopedNegativeCache: Sendable {
 
     /// - Throws: upstream's "not found" response, if one is cached.
     package func check(_ name: ReferenceName, as requester: UpstreamIdentity) throws(FetchFailure) {
-        if let refusal = cache(requester)?.refusal(for: name, now: .now) {
+        if let refusal = cache(requester)?.refusal(for: name, now: clock.now) {
             throw .upstream(.refused(refusal))
         }
     }
 
     /// Returns whether a "not found" response is cached for any identity.
     package func contains(_ name: ReferenceName) -> Bool {
-        let now = ContinuousClock.now
+        let now = clock.now
         return anybody.refusal(for: name, now: now) != nil || node.refusal(for: name, now: now) != nil
     }
 
@@ -38,7 +40,7 @@ package struct ScopedNegativeCache: Sendable {
         _ refusal: UpstreamErrorResponse, of name: ReferenceName, as requester: UpstreamIdentity,
         duration: Duration? = nil
     ) {
-        cache(requester)?.remember(refusal, for: name, duration: duration, now: .now)
+        cache(requester)?.remember(refusal, for: name, duration: duration, now: clock.now)
     }
 
     package func forget(_ name: ReferenceName) {

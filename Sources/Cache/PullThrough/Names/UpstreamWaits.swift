@@ -6,18 +6,23 @@ final class UpstreamWaits: Sendable {
     private struct Entry {
         /// The names that timed out. With two of them, clients do not wait for the upstream at all.
         var names: Set<ReferenceName> = []
-        var until = ContinuousClock.now
+        var until: ContinuousClock.Instant?
         var generation = 0
     }
 
     private static let slowFor = Duration.seconds(30)
 
+    private let clock: any MonotonicClock
     private let entries = Mutex<[String: Entry]>([:])
+
+    init(clock: any MonotonicClock) { self.clock = clock }
 
     /// Returns whether a request for the name would probably time out.
     func isSlow(_ name: ReferenceName, at upstream: String) -> Bool {
         entries.withLock { entries in
-            guard let entry = entries[upstream], entry.until > .now else { return false }
+            guard let entry = entries[upstream], let until = entry.until, until > clock.now else {
+                return false
+            }
             return entry.names.count > 1 || entry.names.contains(name)
         }
     }
@@ -25,9 +30,9 @@ final class UpstreamWaits: Sendable {
     func timedOut(_ name: ReferenceName, at upstream: String) {
         entries.withLock { entries in
             var entry = entries[upstream] ?? Entry()
-            if entry.until <= .now { entry.names = [] }
+            if let until = entry.until, until <= clock.now { entry.names = [] }
             if entry.names.count < 2 { entry.names.insert(name) }
-            entry.until = .now + Self.slowFor
+            entry.until = clock.now + Self.slowFor
             entries[upstream] = entry
         }
     }

@@ -93,10 +93,10 @@ package final class NetworkPeerClient: PeerClient {
         let far = network.gossip.members.filter {
             $0.zone != zone && ($0.state == .alive || $0.state == .suspect)
         }.map { RemoteStatementCache.Member($0.node, sequence: $0.inventorySequence) }
-        let known = remoteStatements.withLock { $0.known(of: name, by: far, now: .now) }
+        let known = remoteStatements.withLock { $0.known(of: name, by: far, now: network.clock.now) }
         let asked = await network.asked(about: name, atMost: 64).filter { known[$0] == nil }
         let said = await network.statements(about: name, of: asked)
-        remoteStatements.withLock { $0.note(said, of: name, by: far, now: .now) }
+        remoteStatements.withLock { $0.note(said, of: name, by: far, now: network.clock.now) }
         return (Array(known.values) + Array(said.values)).compactMap { statement in
             statement.map { PeerStatement($0.reference, signers: [PeerName($0.signer)]) }
         }

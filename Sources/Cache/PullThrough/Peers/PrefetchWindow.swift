@@ -26,9 +26,13 @@ package final class PrefetchWindow: Sendable {
     }
 
     private let bandwidth: BandwidthLimiter
+    private let clock: any MonotonicClock
     private let state = Mutex(State())
 
-    package init(bandwidth: BandwidthLimiter) { self.bandwidth = bandwidth }
+    package init(bandwidth: BandwidthLimiter, clock: any MonotonicClock) {
+        self.bandwidth = bandwidth
+        self.clock = clock
+    }
 
     /// Returns the next part that may be requested now. The caller must later call `ended` and `read`.
     /// - Parameters:
@@ -44,7 +48,7 @@ package final class PrefetchWindow: Sendable {
                         && state.window.admits(count)
             else { return nil }
             state.held += count
-            return state.window.ask(for: count, now: .now)
+            return state.window.ask(for: count, now: clock.now)
         }
     }
 
@@ -52,7 +56,7 @@ package final class PrefetchWindow: Sendable {
     /// - Returns: whether they arrived without extra delay.
     func ended(_ part: LinkWindow.Query, isAnswered: Bool) -> Bool {
         state.withLock { state in
-            let now = ContinuousClock.now
+            let now = clock.now
             if isAnswered { state.window.answered(part, now: now) } else { state.window.failed(part) }
             return isAnswered && state.window.isSoon(part, now: now)
         }

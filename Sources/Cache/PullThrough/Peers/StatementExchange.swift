@@ -18,12 +18,15 @@ final class StatementExchange: Sendable {
     private static let startup = Duration.seconds(10)
 
     private let network: PeerNetwork
-    private let started = ContinuousClock.now
+    private let started: ContinuousClock.Instant
     private let latePeers = Mutex(ExpiringCache<NodeID, Bool>(limit: 256))
     /// The names about which other zones were asked recently, although this node has an answer.
     private let askedOutside = Mutex(ExpiringCache<ReferenceName, Bool>(limit: 4096))
 
-    init(_ network: PeerNetwork) { self.network = network }
+    init(_ network: PeerNetwork) {
+        self.network = network
+        started = network.clock.now
+    }
 
     /// Returns the statements in the order of their peers' keys.
     func answers(about name: ReferenceName, orNotFound missing: ReferenceName?, _ survey: PeerSurvey) async
@@ -32,7 +35,7 @@ final class StatementExchange: Sendable {
         let holders = await network.holders(ofAny: [name] + (missing.map { [$0] } ?? []))
         let asked = await members(for: survey, about: name, holders: holders)
         let trusted = network.trustedMembers
-        let start = ContinuousClock.now
+        let start = network.clock.now
         let calls = asked.sorted { $0.node.description < $1.node.description }.map { member in
             let reply = OneShot<PeerAnswer?>()
             let isLate = latePeers.withLock { $0.value(for: member.node, now: start) != nil }
@@ -41,11 +44,12 @@ final class StatementExchange: Sendable {
             return (node: member.node, reply: reply, isLate: isLate)
         }
         for call in calls {
-            _ = try? await call.reply.value(until: start + (call.isLate ? Self.shortTimeout : Self.timeout))
+            let deadline = start + (call.isLate ? Self.shortTimeout : Self.timeout)
+            _ = try? await call.reply.value(until: deadline, clock: network.clock)
         }
         guard !Task.isCancelled else { return [] }
         for call in calls where call.reply.current == nil && !call.isLate {
-            latePeers.withLock { $0.set(true, for: call.node, until: .now + Self.memory) }
+            latePeers.withLock { $0.set(true, for: call.node, until: network.clock.now + Self.memory) }
         }
         let isAnswered = calls.contains {
             trusted.contains($0.node) && $0.reply.current.flatMap(\.self) != nil
@@ -98,7 +102,7 @@ final class StatementExchange: Sendable {
                 holders.removeAll { !neighbors.contains($0) }
             }
         }
-        if .now - started < Self.startup { nearest += neighbors.subtracting(nearest) }
+        if network.clock.now - started < Self.startup { nearest += neighbors.subtracting(nearest) }
         // Any holder in the zone may be the only one that has seen the name change.
         let asked = Set(PeerNetwork.asked(holders: holders, nearest: nearest, atMost: Self.askedLimit))
             .union(holders.filter(neighbors.contains).prefix(Self.neighborLimit))
@@ -107,8 +111,8 @@ final class StatementExchange: Sendable {
 
     private func mayAskOutside(about name: ReferenceName) -> Bool {
         askedOutside.withLock { asked in
-            guard asked.value(for: name, now: .now) == nil else { return false }
-            asked.set(true, for: name, until: .now + Self.memory)
+            guard asked.value(for: name, now: network.clock.now) == nil else { return false }
+            asked.set(true, for: name, until: network.clock.now + Self.memory)
             return true
         }
     }

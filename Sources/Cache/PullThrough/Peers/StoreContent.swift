@@ -40,11 +40,13 @@ package final class StoreContent: LocalContent {
         (hostingHandler, deltaHandler) = (hosting, deltas)
         self.tunnelServer = tunnelServer
         store = coordinator.store
-        made = SynthesizedResponses(coordinator.store, names)
+        made = SynthesizedResponses(coordinator.store, names, clock: coordinator.monotonicClock)
         self.names = names
         self.coordinator = coordinator
         self.logger = logger
     }
+
+    private var clock: any MonotonicClock { coordinator.monotonicClock }
 
     // MARK: bodies
 
@@ -84,7 +86,7 @@ package final class StoreContent: LocalContent {
         }
         var key = TransferKey.digest(object.digest)
         if case .reference(let name) = request.subject,
-            let download = given.withLock({ $0.value(for: name, now: .now) }),
+            let download = given.withLock({ $0.value(for: name, now: clock.now) }),
             coordinator.published(download) == object.digest
         {
             key = .download(download)
@@ -141,7 +143,9 @@ package final class StoreContent: LocalContent {
         var refusal: String?
         for download in coordinator.downloads(answering: request, names) {
             // The visibility is unknown until the download has a head.
-            guard case .success(.streaming(let head))? = try? await download.head.value(within: .seconds(1))
+            guard
+                case .success(.streaming(let head))? = try? await download.head.value(
+                    until: clock.now + .seconds(1), clock: clock)
             else { continue }
             // Public content may be in flight under any of its names. Private content must be requested under
             // its name.
@@ -154,7 +158,7 @@ package final class StoreContent: LocalContent {
             guard let body = DownloadBody(download, head: head) else { continue }
             if download.request.expected == nil {
                 given.withLock {
-                    $0.set(download.transferID, for: download.request.name, until: .now + .seconds(60))
+                    $0.set(download.transferID, for: download.request.name, until: clock.now + .seconds(60))
                 }
             }
             return .cached(body)

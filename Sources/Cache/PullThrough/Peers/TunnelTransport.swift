@@ -25,7 +25,7 @@ package final class TunnelTransport: UpstreamTransport {
         self.network = network
         self.timeout = timeout
         self.onUntrusted = onUntrusted
-        ahead = PrefetchWindow(bandwidth: bandwidth)
+        ahead = PrefetchWindow(bandwidth: bandwidth, clock: network?.clock ?? ContinuousClock())
     }
 
     package func isReceiving(from origin: UpstreamOrigin) -> Bool { http.isReceiving(from: origin) }
@@ -106,7 +106,7 @@ package final class TunnelTransport: UpstreamTransport {
         let target = request.url.path + (request.url.query.map { "?\($0)" } ?? "")
         let asked = TunneledRequest(
             target, isHead: request.method == .head, offset: offset, count: count, fields: fields)
-        let start = ContinuousClock.now
+        let start = network.clock.now
         let timeout = max(self.timeout, request.longPoll ?? .zero)
         do throws(PeerFailure) { return try await network.tunnel(asked, timeout: timeout).reply } catch {
             switch error {
@@ -114,7 +114,7 @@ package final class TunnelTransport: UpstreamTransport {
                 throw .unreachable(
                     upstream: name, reason: "no cluster member with cluster.parent set is available")
             case .timedOut:
-                let seconds = (ContinuousClock.now - start).components.seconds
+                let seconds = (network.clock.now - start).components.seconds
                 throw .timeout(upstream: name, phase: .waiting, after: .seconds(seconds))
             default: throw .unreachable(upstream: name, reason: "\(error)")
             }

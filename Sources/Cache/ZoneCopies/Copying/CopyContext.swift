@@ -37,15 +37,17 @@ final class CopyContext: Sendable {
     let ledger = Mutex(CopyLedger())
     /// The digests of the tree heads that neighbors have sent, and that this node therefore does not pass on.
     let receivedHeads = Mutex(ExpiringCache<Digest, Void>(limit: 64))
-    private let load = Mutex((bytes: 0, time: ContinuousClock.now, isBusy: false))
+    private let load: Mutex<(bytes: Int, time: ContinuousClock.Instant, isBusy: Bool)>
 
     init(coordinator: FetchCoordinator, network: PeerNetwork, view: ZoneView, host: CopyHost, logger: Logger)
     {
         (self.coordinator, self.network, self.view) = (coordinator, network, view)
         (self.host, self.logger) = (host, logger)
+        load = Mutex((bytes: 0, time: network.clock.now, isBusy: false))
     }
 
     var store: ChunkStore { coordinator.store }
+    var clock: any MonotonicClock { network.clock }
 
     /// The neighbors to which copies may be offered.
     var receivers: [Neighbor] {
@@ -54,7 +56,7 @@ final class CopyContext: Sendable {
 
     /// Whether the node downloads content or serves clients at a high rate.
     var isBusy: Bool {
-        let (bytes, now) = (host.served().bytes, ContinuousClock.now)
+        let (bytes, now) = (host.served().bytes, clock.now)
         let isServing = load.withLock { load in
             let seconds = (now - load.time) / .seconds(1)
             if seconds >= 0.1 { load = (bytes, now, Double(bytes - load.bytes) >= Self.busyRate * seconds) }
@@ -70,6 +72,6 @@ final class CopyContext: Sendable {
     }
 
     func isWithdrawn(_ name: ReferenceName) -> Bool {
-        ledger.withLock { $0.hasWithdrawals && $0.isWithdrawn(id(of: name).rawValue, now: .now) }
+        ledger.withLock { $0.hasWithdrawals && $0.isWithdrawn(id(of: name).rawValue, now: clock.now) }
     }
 }

@@ -73,14 +73,16 @@ final class CopyReceiver: Sendable {
             let job = Job(offer, from: peer)
             unfinished.add(1, ordering: .relaxed)
             jobs.withLock {
-                $0.set(job, for: JobKey(node: peer.id, id: offer.id), until: .now + .seconds(86_400))
+                $0.set(
+                    job, for: JobKey(node: peer.id, id: offer.id), until: context.clock.now + .seconds(86_400)
+                )
             }
             job.isSenderBusy.store(isBusy, ordering: .relaxed)
             arrived.yield(job)
             return await result(of: JobKey(node: peer.id, id: offer.id), isBusy: isBusy)
         case .poll(let id, let isBusy): return await result(of: JobKey(node: peer.id, id: id), isBusy: isBusy)
         case .withdrawal(let ids):
-            context.ledger.withLock { for id in ids { $0.withdraw(id, now: .now) } }
+            context.ledger.withLock { for id in ids { $0.withdraw(id, now: context.clock.now) } }
             return .ok([])
         case nil: return .unsupported
         }
@@ -96,9 +98,14 @@ final class CopyReceiver: Sendable {
     }
 
     private func result(of key: JobKey, isBusy: Bool) async -> PeerReply {
-        guard let job = jobs.withLock({ $0.value(for: key, now: .now) }) else { return .notCached }
+        guard let job = jobs.withLock({ $0.value(for: key, now: context.clock.now) }) else {
+            return .notCached
+        }
         job.isSenderBusy.store(isBusy, ordering: .relaxed)
-        guard let result = try? await job.result.value(within: Self.pollTime) else { return .ok([]) }
+        guard
+            let result = try? await job.result.value(
+                until: context.clock.now + Self.pollTime, clock: context.clock)
+        else { return .ok([]) }
         jobs.withLock { $0.remove(key) }
         return .ok(result.encoded)
     }
@@ -134,11 +141,11 @@ final class CopyReceiver: Sendable {
         let source = CopySource(job.peer, network: context.network, store: store) { [context] took in
             guard job.offer.reason != .urgent, job.isSenderBusy.load(ordering: .relaxed) || context.isBusy
             else { return try Task.checkCancellation() }
-            try await Task.sleep(for: min(took * Self.yieldFactor, .seconds(1)))
+            try await context.clock.sleep(for: min(took * Self.yieldFactor, .seconds(1)))
         }
         context.receivedHeads.withLock { known in
             for head in job.offer.heads {
-                known.set((), for: Digest(of: head.note), until: .now + .seconds(600))
+                known.set((), for: Digest(of: head.note), until: context.clock.now + .seconds(600))
             }
         }
         await intake.merge(job.offer.heads, from: source)

@@ -140,7 +140,7 @@ struct CopySender: Sendable {
                 let key = key(reference, neighbor)
                 guard
                     let entry = context.ledger.withLock({
-                        $0.standingOutcome(of: key, for: reason, now: .now)
+                        $0.standingOutcome(of: key, for: reason, now: context.clock.now)
                     })
                 else { return true }
                 // The inventory shows that a copy which the neighbor once stored is gone.
@@ -210,7 +210,9 @@ struct CopySender: Sendable {
                     if outcome.counts { remainder.taker = neighbor.member.node }
                     let key = key(items[index].reference, neighbor)
                     remainder.note(
-                        context.ledger.withLock { $0.note(outcome, of: key, for: reason, now: .now) })
+                        context.ledger.withLock {
+                            $0.note(outcome, of: key, for: reason, now: context.clock.now)
+                        })
                     // A neighbor that failed to take over a name still has the old value.
                     if outcome == .arriving || outcome == .failed && placements[index].missing <= 0 {
                         remainder.unplaced.append(items[index].reference.name)
@@ -260,10 +262,10 @@ struct CopySender: Sendable {
     private func send(_ offer: CopyOffer, to node: NodeID) async -> CopyResult? {
         context.coordinator.metrics.copyOffers.add()
         let bytes = offer.items.reduce(0) { $0 + $1.reference.size }
-        let deadline = ContinuousClock.now + .seconds(300 + bytes / Self.slowestRate)
+        let deadline = context.clock.now + .seconds(300 + bytes / Self.slowestRate)
         var request = CopyRequest.offer(offer, isBusy: context.isBusy)
-        while !Task.isCancelled, offer.reason == .urgent || .now < deadline {
-            let start = ContinuousClock.now
+        while !Task.isCancelled, offer.reason == .urgent || context.clock.now < deadline {
+            let start = context.clock.now
             let reply = await context.network.call(
                 .copies, request.encoded, at: node, within: .small(.seconds(6)))
             guard case .ok(let bytes)? = reply else {
@@ -271,7 +273,7 @@ struct CopySender: Sendable {
                 return nil
             }
             guard bytes.isEmpty else { return try? CopyResult(parsing: bytes) }
-            try? await Task.sleep(until: start + .milliseconds(200))
+            try? await context.clock.sleep(until: start + .milliseconds(200), tolerance: nil)
             request = .poll(id: offer.id, isBusy: context.isBusy)
         }
         return nil

@@ -73,6 +73,8 @@ package final class ZoneCopier: Sendable {
         }
     }
 
+    private var clock: any MonotonicClock { context.clock }
+
     /// Copies until the task is canceled.
     package func run() async {
         await withDiscardingTaskGroup { group in
@@ -107,7 +109,7 @@ package final class ZoneCopier: Sendable {
         let shared = references.map(\.name).filter { names.kind(of: $0) != .own || Self.isTreeHead($0) }
         guard !shared.isEmpty else { return }
         state.update { state in
-            for name in shared where state.hasNeighbors { state.add(name, now: .now) }
+            for name in shared where state.hasNeighbors { state.add(name, now: clock.now) }
         }
     }
 
@@ -117,7 +119,7 @@ package final class ZoneCopier: Sendable {
 
     private func noteRemoval(of names: [ReferenceName]) {
         context.ledger.withLock {
-            for name in names { $0.withdraw(context.id(of: name).rawValue, now: .now) }
+            for name in names { $0.withdraw(context.id(of: name).rawValue, now: clock.now) }
         }
         state.update { $0.removed += names }
     }
@@ -135,7 +137,7 @@ package final class ZoneCopier: Sendable {
         while true {
             try await hasViewChanged.wait { $0 }
             hasViewChanged.update { $0 = false }
-            let (neighbors, before, now) = (context.view.neighbors, (live, receivers, rule), Instant.now)
+            let (neighbors, before, now) = (context.view.neighbors, (live, receivers, rule), clock.now)
             (live, rule) = (Set(neighbors.map(\.member.node)), context.view.rule)
             receivers = Dictionary(
                 context.receivers.map { ($0.member.node, $0.member.incarnation.hashValue) }
@@ -157,7 +159,7 @@ package final class ZoneCopier: Sendable {
                 }
                 if !receivers.isEmpty { state.scans.noteChange(now: now) }
             }
-            try await Task.sleep(for: .milliseconds(200))
+            try await clock.sleep(for: .milliseconds(200))
         }
     }
 
@@ -166,8 +168,8 @@ package final class ZoneCopier: Sendable {
         while true {
             try Task.checkCancellation()
             let time = due(state.value)
-            if let time, time <= .now { return }
-            try await state.wait(within: time.map { $0 - .now }) { current in
+            if let time, time <= clock.now { return }
+            try await state.wait(within: time.map { $0 - clock.now }, clock: clock) { current in
                 due(current).map { next in time.map { next < $0 } ?? true } ?? false
             }
         }
@@ -199,8 +201,10 @@ package final class ZoneCopier: Sendable {
             }
             let again = attempts.filter { $0.value < Self.attemptLimit }
             state.update { state in
-                if let fewest = again.values.min() { state.retries = (again, .now + .seconds(1 << fewest)) }
-                if again.count < attempts.count { state.scans.noteChange(now: .now) }
+                if let fewest = again.values.min() {
+                    state.retries = (again, clock.now + .seconds(1 << fewest))
+                }
+                if again.count < attempts.count { state.scans.noteChange(now: clock.now) }
             }
         }
     }
@@ -215,10 +219,12 @@ package final class ZoneCopier: Sendable {
             if Self.isTreeHead(name) {
                 hasNewHead =
                     hasNewHead
-                    || context.receivedHeads.withLock { $0.value(for: reference.digest, now: .now) == nil }
+                    || context.receivedHeads.withLock {
+                        $0.value(for: reference.digest, now: clock.now) == nil
+                    }
             } else if case .peers(let keys) = reference.origin, !neighbors.isDisjoint(with: keys) {
                 // The zone had it before, and the inventories may not show all of its copies yet.
-                state.update { $0.scans.noteChange(now: .now) }
+                state.update { $0.scans.noteChange(now: clock.now) }
             } else {
                 references.append(reference)
             }
@@ -252,21 +258,21 @@ package final class ZoneCopier: Sendable {
         var (hits, pause) = (0, Duration.zero)
         while true {
             try await state.wait { !$0.deferred.isEmpty }
-            try await Task.sleep(for: max(.seconds(2), pause))
+            try await clock.sleep(for: max(.seconds(2), pause))
             guard exchange(&hits, with: context.host.served().hits) != hits else { continue }
-            let (names, start) = (Array(state.value.deferred), Instant.now)
+            let (names, start) = (Array(state.value.deferred), clock.now)
             do {
                 let uses = try await context.store.uses(of: names)
                 state.update { state in
                     for (name, use) in zip(names, uses) where use?.wasRead != false {
                         state.deferred.remove(name)
-                        if use != nil { state.add(name, now: .now) }
+                        if use != nil { state.add(name, now: clock.now) }
                     }
                 }
             } catch {
                 log(error)
             }
-            pause = min((.now - start) * 100, .seconds(60))
+            pause = min((clock.now - start) * 100, .seconds(60))
         }
     }
 
@@ -289,25 +295,25 @@ package final class ZoneCopier: Sendable {
             }
             guard !context.receivers.isEmpty else { continue }
             await sendHeads(to: context.receivers.filter { newcomers.contains($0.member.node) })
-            var (work, start) = (Duration.zero, Instant.now)
+            var (work, start) = (Duration.zero, clock.now)
             do {
                 try await context.view.names.forEachPage(in: context.store, size: Self.pageSize) { page in
-                    let reading = Instant.now - start
+                    let reading = clock.now - start
                     try? await wait { $0.scans.holdEnd ?? start }
-                    start = .now
+                    start = clock.now
                     let fresh = state.value.fresh
                     let shortfall = await sender.shortfall(
                         of: page.filter { fresh[$0.name] == nil }, for: .replacement)
-                    let took = reading + (.now - start)
+                    let took = reading + (clock.now - start)
                     work += took
                     do { _ = try await place(shortfall, for: .replacement) } catch { log(error) }
-                    try? await Task.sleep(for: min(took * 3, .seconds(1)))
-                    start = .now
+                    try? await clock.sleep(for: min(took * 3, .seconds(1)))
+                    start = clock.now
                 }
             } catch {
                 log(error)
             }
-            state.update { [work] in $0.scans.end(work: work, now: .now) }
+            state.update { [work] in $0.scans.end(work: work, now: clock.now) }
         }
     }
 

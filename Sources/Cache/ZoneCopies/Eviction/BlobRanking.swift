@@ -59,7 +59,7 @@ final class BlobRanking: Sendable {
     func census() async throws -> Census {
         @Sendable func count() async throws -> Census {
             try await counting.locked {
-                let start = ContinuousClock.now
+                let start = view.clock.now
                 if let taken = state.withLock({ $0.taken }), taken.cost > Self.cheap,
                     start - taken.at < taken.cost * 10
                 {
@@ -70,7 +70,8 @@ final class BlobRanking: Sendable {
                 try await view.store.forEachEvictable { page in
                     for ranked in await rank(page) { census.add(ranked) }
                 }
-                state.withLock { [census] in ($0.census, $0.taken) = (census, (.now, .now - start)) }
+                let end = view.clock.now
+                state.withLock { [census] in ($0.census, $0.taken) = (census, (end, end - start)) }
                 return census
             }
         }
@@ -82,15 +83,16 @@ final class BlobRanking: Sendable {
                 done.fulfil(())
             }
         }
-        try? await done.value(within: .seconds(1))
+        try? await done.value(until: view.clock.now + .seconds(1), clock: view.clock)
         return state.withLock { $0.census }
     }
 
     /// Returns the bytes of each standing. It does not wait for the census of a large store.
     func bytes() async -> [CopyStanding: Int64] {
         let (taken, hasChanged) = state.withLock { ($0.taken, $0.hasChanged) }
-        let isResting = taken.map { .now - $0.at < $0.cost * 10 } ?? false
-        if !isResting, hasChanged || taken.map({ .now - $0.at > Self.lifetime }) ?? true {
+        let now = view.clock.now
+        let isResting = taken.map { now - $0.at < $0.cost * 10 } ?? false
+        if !isResting, hasChanged || taken.map({ now - $0.at > Self.lifetime }) ?? true {
             let done = OneShot<Void>()
             if counting.waiterCount == 0 {
                 Task {
@@ -98,7 +100,7 @@ final class BlobRanking: Sendable {
                     done.fulfil(())
                 }
             }
-            try? await done.value(within: .milliseconds(500))
+            try? await done.value(until: view.clock.now + .milliseconds(500), clock: view.clock)
         }
         return state.withLock { $0.census.bytes }
     }

@@ -22,7 +22,7 @@ final class HolderQueries: Sendable {
     func counts(_ neighbor: Neighbor) -> Bool {
         let node = neighbor.member.node
         return neighbor.locality == .local && !view.isEarlierRelease(node)
-            && silent.withLock { $0.value(for: node, now: .now) == nil }
+            && silent.withLock { $0.value(for: node, now: view.clock.now) == nil }
     }
 
     /// Asks several neighbors at once, each about at most `EvictionRequest.blobLimit` blobs.
@@ -62,10 +62,11 @@ final class HolderQueries: Sendable {
         Task { [network = view.network] in
             reply.fulfil(await network.call(.eviction, request, at: member.node, within: Self.timeout))
         }
-        guard case .ok(let answers)?? = try? await reply.value(within: Self.timeout.inAll) as PeerReply??,
+        let deadline = view.clock.now + Self.timeout.inAll
+        guard case .ok(let answers)? = try? await reply.value(until: deadline, clock: view.clock),
             answers.count >= asked.count
         else {
-            silent.withLock { $0.set((), for: member.node, until: .now + Self.silentPeriod) }
+            silent.withLock { $0.set((), for: member.node, until: view.clock.now + Self.silentPeriod) }
             return nil
         }
         return zip(asked, answers).filter { $1 == 1 }.map(\.0.key)

@@ -16,7 +16,7 @@ package final class ZoneEviction: Sendable {
     private struct State {
         var copyNow: CopyNow?
         /// Until this time, no write waits for a handover.
-        var pausedUntil = ContinuousClock.now
+        var pausedUntil: ContinuousClock.Instant?
         var isHandingOverAhead = false
     }
 
@@ -145,17 +145,18 @@ extension ZoneEviction: EvictionAdvisor {
     /// - Returns: whether a neighbor has room for any of them.
     private func handOver(_ duplicates: inout DuplicateEviction, needing needed: Int64) async throws -> Bool {
         let urgent = try await nextOnlyCopies(duplicates, downTo: needed)
-        if !urgent.isEmpty, state.withLock({ $0.pausedUntil <= .now }) {
+        let now = view.clock.now
+        if !urgent.isEmpty, state.withLock({ $0.pausedUntil ?? now <= now }) {
             let done = OneShot<Void>()
             Task {
                 _ = await take(urgent.flatMap(\.references))
                 done.fulfil(())
             }
-            try? await done.value(within: Self.handoverTimeout)
+            try? await done.value(until: view.clock.now + Self.handoverTimeout, clock: view.clock)
             let isTaken = await duplicates.search(urgent)
             // The neighbors have responded and taken nothing, so their room is of no use.
             if !isTaken, done.current != nil { return false }
-            if done.current == nil { state.withLock { $0.pausedUntil = .now + Self.handoverPause } }
+            if done.current == nil { state.withLock { $0.pausedUntil = view.clock.now + Self.handoverPause } }
             try await duplicates.evict(upTo: .primary)
         }
         let next = try await nextOnlyCopies(duplicates, downTo: duplicates.round.target)

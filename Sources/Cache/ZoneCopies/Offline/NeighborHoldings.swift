@@ -32,10 +32,10 @@ final class NeighborHoldings: Sendable {
     func holdings(of neighbor: Neighbor) async -> Answer {
         let node = neighbor.member.node
         guard neighbor.locality == .local else { return .unknown(reason: "no response yet") }
-        let deadline = ContinuousClock.now + Self.readTimeout
+        let deadline = view.clock.now + Self.readTimeout
         let known = lists.withLock { $0[node] }
         var list: HoldingsPage?
-        while .now < deadline, !Task.isCancelled {
+        while view.clock.now < deadline, !Task.isCancelled {
             let offset = list?.bytes.count ?? 0
             switch await call(.holdings(known: (list ?? known)?.version ?? 0, offset: offset), at: node) {
             case .ok(let reply)?:
@@ -57,7 +57,7 @@ final class NeighborHoldings: Sendable {
                 list = page
             case .busy?, .notCached?:
                 list = nil
-                try? await Task.sleep(for: .milliseconds(100))
+                try? await view.clock.sleep(for: .milliseconds(100))
             case .unsupported?: return .unknown(reason: "older release")
             case .failed?, .denied?: return .unknown(reason: "cannot list its content")
             case nil: return .unknown(reason: "no response")
@@ -68,9 +68,9 @@ final class NeighborHoldings: Sendable {
 
     private func call(_ request: ProfileRequest, at node: NodeID) async -> PeerReply? {
         // The timeout of a call does not include the time to connect.
-        let reply = try? await calls.run(Call(node: node, request: request), within: Self.silence) { [view] in
+        let call = Call(node: node, request: request)
+        return try? await calls.value(for: call, within: Self.silence, clock: view.clock) { [view] in
             await view.network.call(.storeProfile, request.encoded, at: node, within: .small(Self.silence))
         }
-        return reply?.0
     }
 }

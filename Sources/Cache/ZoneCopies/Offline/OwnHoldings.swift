@@ -52,6 +52,8 @@ final class OwnHoldings: Sendable {
         }
     }
 
+    private var clock: any MonotonicClock { coordinator.monotonicClock }
+
     func setHeldBlobs(_ source: @escaping SurvivalSurvey.HeldBlobs) {
         state.withLock { $0.heldBlobs = source }
     }
@@ -76,20 +78,20 @@ final class OwnHoldings: Sendable {
     /// - Throws: if the time is over, or the task is canceled.
     func snapshot(within timeout: Duration? = nil) async throws -> Snapshot? {
         let progress = progress
-        let (last, isResting) = state.withLock { ($0.last, $0.budget.isSpent) }
+        let (last, isResting) = state.withLock { ($0.last, $0.budget.isSpent(now: clock.now)) }
         if let last, last.progress == progress || isResting { return last.snapshot }
-        return try await reads.run(true, within: timeout) { await self.read() }.0
+        return try await reads.value(for: true, within: timeout, clock: clock) { await self.read() }
     }
 
     private func read() async -> Snapshot? {
-        let (progress, start) = (progress, ContinuousClock.now)
+        let (progress, start) = (progress, clock.now)
         do {
             let held = try await state.withLock { $0.heldBlobs }()
             let reader = HoldingsReader(coordinator: coordinator, history: history.keys, held: held)
             let snapshot = Snapshot(lists: try await reader.read())
             state.withLock { state in
                 state.last = (snapshot, progress)
-                state.budget.charge(since: start)
+                state.budget.charge(since: start, now: clock.now)
             }
             return snapshot
         } catch {

@@ -41,7 +41,7 @@ package final class SiteSurvey: Sendable {
         var warning = OfflineWarning()
         var hasWarning = false
         /// When the last survey ended, and how long it took.
-        var surveyed = Instant.now
+        var surveyed: Instant
         var duration = Duration.zero
         var budget = WorkBudget()
         /// What the last survey has seen.
@@ -60,7 +60,8 @@ package final class SiteSurvey: Sendable {
     private let name: String
     private let platform: Platform
     private let logger: Logger
-    private let state = Mutex(State())
+    private let clock: any MonotonicClock
+    private let state: Mutex<State>
     private let surveys = SingleFlight<Bool, Result?>()
 
     /// - Parameters:
@@ -74,6 +75,8 @@ package final class SiteSurvey: Sendable {
     ) {
         own = OwnHoldings(
             coordinator: coordinator, metrics: metrics, historyFile: historyFile, logger: logger)
+        clock = coordinator.monotonicClock
+        state = Mutex(State(surveyed: clock.now))
         self.name = name
         self.platform = platform
         self.logger = logger
@@ -91,11 +94,12 @@ package final class SiteSurvey: Sendable {
     /// Keeps the warning current until the task is canceled.
     package func run() async {
         await own.history.load()
-        await PeriodicTask.run(every: Self.tick, starting: .afterInterval) {
+        await PeriodicTask.run(every: Self.tick, starting: .afterInterval, clock: clock) {
             await own.history.save()
             if isWarningDue { _ = await result() }
             state.withLock { state in
-                guard state.surveyed + Self.retention < .now, !state.budget.isSpent else { return }
+                guard state.surveyed + Self.retention < clock.now, !state.budget.isSpent(now: clock.now)
+                else { return }
                 state.last = nil
                 state.neighbors?.forget()
             }
@@ -106,7 +110,7 @@ package final class SiteSurvey: Sendable {
     private var isWarningDue: Bool {
         let (progress, nodes) = (own.progress, nodeCount)
         return state.withLock { state in
-            let rest = Instant.now - state.surveyed
+            let rest = clock.now - state.surveyed
             guard rest > state.duration * 100 else { return false }
             if state.warning.isWaiting { return true }
             // Content also leaves the warning when its last use grows too old.
@@ -122,7 +126,7 @@ package final class SiteSurvey: Sendable {
 
     /// Returns nil if the store cannot be read, the time is over or the task is canceled.
     package func result(within timeout: Duration? = nil) async -> Result? {
-        try? await surveys.run(true, within: timeout) { await self.survey() }.0
+        try? await surveys.value(for: true, within: timeout, clock: clock) { await self.survey() }
     }
 
     /// The images and modules of the last result, if that is still in memory.
@@ -144,10 +148,10 @@ package final class SiteSurvey: Sendable {
     }
 
     private func survey() async -> Result? {
-        let (start, progress) = (Instant.now, own.progress)
+        let (start, progress) = (clock.now, own.progress)
         let (neighbors, last, isResting) = state.withLock { state in
             state.hasZoneChanged = false
-            return (state.neighbors, state.last, state.budget.isSpent)
+            return (state.neighbors, state.last, state.budget.isSpent(now: clock.now))
         }
         let near = neighbors?.view.neighbors.filter { !$0.locality.isRemote } ?? []
         async let answers = try? near.concurrentMap(atOnce: 16) { await neighbors?.holdings(of: $0) }
@@ -176,12 +180,12 @@ package final class SiteSurvey: Sendable {
         if isResting, last?.inputs.members == inputs.members, last?.inputs.unknown == inputs.unknown {
             reusable = last
         }
-        let judging = Instant.now
+        let judging = clock.now
         if reusable == nil {
             reusable = try? await FileBytes.onThread { [pages, inputs, platform] in
                 Result(pages, inputs, platform: platform)
             }
-            state.withLock { $0.budget.charge(since: judging) }
+            state.withLock { $0.budget.charge(since: judging, now: clock.now) }
         }
         guard var result = reusable else { return nil }
         result.activities = pages.map(\.activity)
@@ -193,8 +197,8 @@ package final class SiteSurvey: Sendable {
         let problem = state.withLock { [result] state in
             state.last = result
             state.progress = progress
-            state.surveyed = .now
-            state.duration = .now - start
+            state.surveyed = clock.now
+            state.duration = clock.now - start
             let problem = state.warning.problem(among: result.verdicts, downloads: downloads, at: now)
             state.hasWarning = problem != nil
             return problem

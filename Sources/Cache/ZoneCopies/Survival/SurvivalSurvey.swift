@@ -17,7 +17,7 @@ package final class SurvivalSurvey: Sendable {
     private struct State {
         /// Counts the changes to this node's store and to its view of the zone.
         var generation = 0
-        var changedAt = Instant.now
+        var changedAt: Instant
         /// The share is not counted again before `restsUntil`.
         var share: (value: SurvivalShare, generation: Int, restsUntil: Instant)?
         /// The figure is valid until `expiry`, or until the generation changes.
@@ -33,13 +33,14 @@ package final class SurvivalSurvey: Sendable {
 
     package let view: ZoneView
     private let heldBlobs: HeldBlobs
-    private let state = Mutex(State())
+    private let state: Mutex<State>
     private let counts = SingleFlight<Bool, Void>()
     private let surveys = SingleFlight<Bool, NodeStatus.Survival>()
 
     /// Creates the survey and starts to answer the neighbors' requests for this node's share.
     package init(view: ZoneView, heldBlobs: @escaping HeldBlobs) {
         (self.view, self.heldBlobs) = (view, heldBlobs)
+        state = Mutex(State(changedAt: view.clock.now))
         view.observe { [weak self] in self?.noteChange() }
         view.store.observe { [weak self] event in
             switch event {
@@ -53,23 +54,28 @@ package final class SurvivalSurvey: Sendable {
     /// Returns the figure within about two seconds. A member that has not responded by then is unknown.
     package func figure() async -> NodeStatus.Survival {
         let cached = state.withLock { state in
-            state.figure.flatMap { $0.generation == state.generation && $0.expiry > .now ? $0.value : nil }
+            state.figure.flatMap {
+                $0.generation == state.generation && $0.expiry > view.clock.now ? $0.value : nil
+            }
         }
         if let cached { return cached }
-        if let (figure, _) = try? await surveys.run(true, within: .seconds(2), { await self.survey() }) {
-            return figure
+        let surveyed = try? await surveys.value(for: true, within: .seconds(2), clock: view.clock) {
+            await self.survey()
         }
+        if let surveyed { return surveyed }
         var figure = NodeStatus.Survival(nodes: 1 + view.neighbors.count { $0.locality == .local })
         figure.unknown = [.init(node: "the site", reason: "still counting")]
         return figure
     }
 
     private func noteChange() {
-        state.withLock { ($0.generation, $0.changedAt) = ($0.generation + 1, .now) }
+        state.withLock { ($0.generation, $0.changedAt) = ($0.generation + 1, view.clock.now) }
     }
 
     private func survey() async -> NodeStatus.Survival {
-        let (generation, isSettled) = state.withLock { ($0.generation, $0.changedAt + Self.settling < .now) }
+        let (generation, isSettled) = state.withLock {
+            ($0.generation, $0.changedAt + Self.settling < view.clock.now)
+        }
         let neighbors = view.neighbors.filter { !$0.locality.isRemote }
         async let own = share()
         let answers = (try? await neighbors.concurrentMap(atOnce: 64) { await self.share(of: $0) }) ?? []
@@ -94,7 +100,7 @@ package final class SurvivalSurvey: Sendable {
         figure.unknown.sort { $0.node < $1.node }
         figure.count(shares)
         state.withLock { [figure, isFinal] in
-            $0.figure = (figure, generation, .now + .seconds(isFinal ? 3600 : 1))
+            $0.figure = (figure, generation, view.clock.now + .seconds(isFinal ? 3600 : 1))
         }
         return figure
     }
@@ -123,9 +129,13 @@ package final class SurvivalSurvey: Sendable {
     /// Returns this node's share, or nil if it has not been counted yet.
     private func share() async -> SurvivalShare? {
         let isDue = state.withLock { state in
-            state.share.map { $0.generation != state.generation && $0.restsUntil <= .now } ?? true
+            state.share.map { $0.generation != state.generation && $0.restsUntil <= view.clock.now } ?? true
         }
-        if isDue { _ = try? await counts.run(true, within: Self.countTimeout) { await self.count() } }
+        if isDue {
+            try? await counts.value(for: true, within: Self.countTimeout, clock: view.clock) {
+                await self.count()
+            }
+        }
         return state.withLock { state in
             var share = state.share?.value
             share?.isCurrent = state.share?.generation == state.generation
@@ -134,11 +144,11 @@ package final class SurvivalSurvey: Sendable {
     }
 
     private func count() async {
-        let (generation, start) = (state.withLock { $0.generation }, Instant.now)
+        let (generation, start) = (state.withLock { $0.generation }, view.clock.now)
         do {
             let share = try await ShareCounter.count(in: view, heldBlobs: heldBlobs)
-            let rest = max(.now - start - Self.shortCount, .zero) * 20
-            state.withLock { $0.share = (share, generation, .now + rest) }
+            let rest = max(view.clock.now - start - Self.shortCount, .zero) * 20
+            state.withLock { $0.share = (share, generation, view.clock.now + rest) }
         } catch {
             state.withLock { $0.share = nil }
             view.logger.warning("failed to count the copies of this node's content: \(error)")

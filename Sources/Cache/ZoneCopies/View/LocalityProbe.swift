@@ -90,20 +90,20 @@ struct LocalityProbe: Sendable {
     private func best(
         of attempts: Int, goal: Duration, within limit: Duration, _ sample: () async -> Duration?
     ) async -> Duration? {
-        let deadline = ContinuousClock.now + limit
+        let deadline = network.clock.now + limit
         var best: Duration?
         for _ in 0..<attempts {
             guard let span = await sample() else { return nil }
             best = min(best ?? span, span)
-            if span <= goal || .now > deadline { break }
+            if span <= goal || network.clock.now > deadline { break }
         }
         return best
     }
 
     private func time(of size: Int, from node: NodeID) async -> Duration? {
-        let start = ContinuousClock.now
+        let start = network.clock.now
         guard case .ok(let bytes)? = await call(size, from: node), bytes.count == size else { return nil }
-        return .now - start
+        return network.clock.now - start
     }
 
     private func call(_ size: Int, from node: NodeID) async -> PeerReply? {

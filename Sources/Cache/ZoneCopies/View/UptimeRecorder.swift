@@ -8,12 +8,15 @@ struct UptimeRecorder {
 
     private(set) var history = UptimeHistory()
     private var saved = UptimeHistory()
-    private var recordedUntil = ContinuousClock.now
+    private var recordedUntil: ContinuousClock.Instant
+    private let clock: any MonotonicClock
     private let file: StateFile
     private let logger: Logger
 
     /// Loads the history and records this start as an interruption.
-    init(file: StateFile, logger: Logger) async {
+    init(file: StateFile, clock: any MonotonicClock, logger: Logger) async {
+        self.clock = clock
+        recordedUntil = clock.now
         (self.file, self.logger) = (file, logger)
         do { saved = try await file.load(UptimeHistory.self) ?? saved } catch {
             logger.warning(
@@ -25,7 +28,7 @@ struct UptimeRecorder {
     }
 
     mutating func update() async {
-        let gap = ContinuousClock.now - recordedUntil
+        let gap = clock.now - recordedUntil
         let seconds = gap.components.seconds
         recordedUntil += .seconds(seconds)
         if gap > Self.suspension { history.interrupt() } else { history.run(seconds: Int(seconds)) }

@@ -64,6 +64,8 @@ package final class ZoneView: Sendable {
         network.gossip.observe { [weak self] event in self?.note(event) }
     }
 
+    var clock: any MonotonicClock { network.clock }
+
     package var rule: CopyRule {
         get { state.withLock { $0.rule } }
         set {
@@ -167,7 +169,7 @@ package final class ZoneView: Sendable {
         let secret = network.gossip.credentials.secret
         for page in items.indices.filter({ items[$0] != nil }).batches(of: Self.lookupsAtOnce) {
             let nodes = await network.gossip.holders(of: page.compactMap { items[$0]?.id(secret: secret) })
-            let (dropped, now) = (state.withLock { $0.dropped }, ContinuousClock.now)
+            let (dropped, now) = (state.withLock { $0.dropped }, clock.now)
             for (index, nodes) in zip(page, nodes) {
                 found[index] = nodes.filter { dropped[$0]?[digests[index]] ?? now <= now }
                     .compactMap { byNode[$0] }
@@ -178,7 +180,7 @@ package final class ZoneView: Sendable {
 
     /// Stops counting a member's copies of these blobs and of their names, before gossip reports the change.
     package func noteDropped(_ digests: [Digest], by node: NodeID) {
-        let expiry = ContinuousClock.now + Self.gossipLag
+        let expiry = clock.now + Self.gossipLag
         state.withLock { for digest in digests { $0.dropped[node, default: [:]][digest] = expiry } }
         changed()
     }
@@ -192,7 +194,7 @@ package final class ZoneView: Sendable {
 
     /// Measures the neighbors and exchanges profiles with the local ones until the task is canceled.
     package func run() async {
-        var uptime = await UptimeRecorder(file: historyFile, logger: logger)
+        var uptime = await UptimeRecorder(file: historyFile, clock: clock, logger: logger)
         await withDiscardingTaskGroup { steps in
             while !Task.isCancelled {
                 isStale.update { $0 = false }
@@ -203,8 +205,8 @@ package final class ZoneView: Sendable {
                     steps.addTask { await self.perform(step, with: member, at: version) }
                 }
                 // A burst of events causes one pass.
-                try? await Task.sleep(for: .milliseconds(100))
-                _ = try? await isStale.wait(within: wake - .now) { $0 }
+                try? await clock.sleep(for: .milliseconds(100))
+                _ = try? await isStale.wait(within: wake - clock.now, clock: clock) { $0 }
             }
         }
         state.withLock { ($0.observers, $0.room, $0.survival, $0.holdings) = ([], nil, nil, nil) }
@@ -261,7 +263,7 @@ package final class ZoneView: Sendable {
     private func takeDueSteps() -> (
         [(NeighborRecord.Step, MemberView, NeighborRecord.Version)], wake: ContinuousClock.Instant
     ) {
-        let (members, now) = (members.map { ($0, link(to: $0)) }, ContinuousClock.now)
+        let (members, now) = (members.map { ($0, link(to: $0)) }, clock.now)
         let live = Set(members.map(\.0.node))
         let (due, wake, hasExpired) = state.withLock { state in
             let before = state.dropped.values.reduce(0) { $0 + $1.count }
@@ -300,7 +302,7 @@ package final class ZoneView: Sendable {
             let link = link(to: member)
             let result = await probe.measure(member)
             update(member.node) { record in
-                record.note(result, over: link, now: .now)
+                record.note(result, over: link, now: clock.now)
                 record.isBusy = false
             }
         case .exchange:
@@ -314,7 +316,7 @@ package final class ZoneView: Sendable {
             }
             let isAnswered = declared != nil || reply == .unsupported
             update(member.node) { record in
-                record.noteExchange(at: isAnswered ? version : nil, now: .now)
+                record.noteExchange(at: isAnswered ? version : nil, now: clock.now)
                 if isAnswered { (record.declaration, record.isEarlierRelease) = (declared, declared == nil) }
                 record.isBusy = false
             }
