@@ -117,6 +117,23 @@ struct ServerTests {
         }
     }
 
+    @Test func cancelsTheBodyOfAClientThatDisconnectsWhileItWaits() async throws {
+        let body = PushedBody()
+        let responder = ScriptedResponder([
+            "/a": .later { Response(status: .ok, body: .stream(length: 4, body)) }
+        ])
+        try await withServer(responder) {
+            $0.timeouts.halfClosed = .milliseconds(100)
+        } _: { port in
+            let client = try RawClient(port: port)
+            try await client.send(Self.get)
+            await body.untilAsked(1)
+            client.closeWriting()
+            try await waitUntil { body.cancellations > 0 }
+            #expect(body.cancellations == 1)
+        }
+    }
+
     @Test func answersHalfClosedClientThenCloses() async throws {
         let body = PushedBody()
         let responder = ScriptedResponder([

@@ -51,6 +51,8 @@ final class BodySender {
     private var isCorked = false
     /// Whether `handOver` is running. A write that completes synchronously then needs no pause.
     private var isHandingOver = false
+    /// When `timeWithoutPart` first saw the current wait for the producer.
+    private var partAwaitedSince: NIODeadline?
 
     /// - Parameter offset: The file offset at which to resume the first part, a file slice whose beginning
     ///   was already sent with the head.
@@ -85,6 +87,14 @@ final class BodySender {
 
     /// Returns how many of the total `bytes` have not been reported to the metrics yet.
     func uncounted(of bytes: Int64) -> Int64 { bytes - counted }
+
+    /// Returns how long the producer has been without a part, counted from the first call during that wait.
+    func timeWithoutPart(at now: NIODeadline) -> TimeAmount {
+        guard state == .waiting(.part) else { return .zero }
+        let start = partAwaitedSince ?? now
+        partAwaitedSince = start
+        return now - start
+    }
 
     /// Whether the body is delimited by closing the connection, so that only a reset can signal truncation.
     var endsWithConnection: Bool { framing == .untilClose }
@@ -196,6 +206,7 @@ final class BodySender {
     private func received(_ result: Result<BodyPart?, any Error>) {
         guard state == .waiting(.part) else { return }
         task = nil
+        partAwaitedSince = nil
         state = .going
         switch result {
         case .success(let part?): parts.append(part)

@@ -93,6 +93,7 @@ package struct Deadlines {
 /// The client timeouts as NIO `TimeAmount` values.
 package struct ClientTimeouts {
     private let request, head, body, progress, end: TimeAmount
+    let halfClosed: TimeAmount
 
     package init(_ timeouts: HTTPServerTimeouts) {
         request = TimeAmount(timeouts.idle)
@@ -100,6 +101,7 @@ package struct ClientTimeouts {
         body = TimeAmount(timeouts.body)
         progress = TimeAmount(timeouts.writeStall)
         end = TimeAmount(timeouts.linger)
+        halfClosed = TimeAmount(timeouts.halfClosed)
     }
 
     package subscript(awaited: Deadlines.Awaited) -> TimeAmount {

@@ -413,6 +413,10 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         if case .sending(let sender) = state {
             handedOver = sender.handedOver
             sender.count(in: serverContext.metrics)
+            // A client that has disconnected must not keep a download running.
+            if reader.hasEnded, sender.timeWithoutPart(at: now) >= serverContext.timeout.halfClosed {
+                return cut()
+            }
         }
         if deadlines.needsLook(handedOver: handedOver) {
             deadlines.look(waiting: client.waiting, handedOver: handedOver, at: now, serverContext.timeout)

@@ -14,13 +14,16 @@ public struct HTTPServerTimeouts: Sendable {
     public var writeStall: Duration = .seconds(60)
     /// For the client to close its side after a refusal.
     public var linger: Duration = .seconds(2)
+    /// For a response's next bytes, once the client has closed its sending side. Only a write could show whether
+    /// such a client is still there.
+    public var halfClosed: Duration = .seconds(5)
 
     public init() {}
 
     /// The interval at which deadlines are checked: a quarter of the shortest timeout, clamped to between 10
     /// ms and 500 ms.
     var resolution: Duration {
-        let shortest = min(head, body, idle, writeStall, linger)
+        let shortest = min(head, body, idle, writeStall, linger, halfClosed)
         return max(.milliseconds(10), min(.milliseconds(500), shortest / 4))
     }
 }
