@@ -63,13 +63,13 @@ final class ChunkServer: Sendable {
             blob: digest, request: Array(repeating: 0, count: ChunkSender.requestLimit + 1), effort: .normal)
         var sample = cached(key)
         if sample == nil, replying.count < (requester == .authenticated ? 64 : 16) {
-            let result = try? await replying.run(key, within: .milliseconds(500)) { [self] in
+            sample = try? await replying.value(for: key, within: .milliseconds(500), clock: context.clock) {
+                [self] in
                 var writer = WireWriter()
                 for id in await context.store.chunkSample(of: digest) { writer.write(id) }
                 if !writer.bytes.isEmpty { cache(writer.bytes, for: key) }
                 return writer.bytes
             }
-            sample = result?.0
         }
         var (reader, storeChunks) = (WireReader(sample ?? []), [UInt64]())
         while let id = try? reader.read(UInt64.self) { storeChunks.append(id) }
@@ -117,19 +117,21 @@ final class ChunkServer: Sendable {
             return ChunkReply.pending(.fetching).encoded
         }
         // A reply that is late is cached for the repeated request.
-        let result = try? await replying.run(key, within: StatusPoll.briefHold * 2) { [self] in
+        let timeout = StatusPoll.briefHold * 2
+        let result = try? await replying.value(for: key, within: timeout, clock: context.clock) { [self] in
             let started = context.clock.now
             let reply = await compute(key, in: session, isAnonymous: isAnonymous)
             let bytes = reply.encoded
-            let isLate = context.clock.now - started > StatusPoll.briefHold * 2
+            let isLate = context.clock.now - started > timeout
             if bytes.count > (isLate ? 32 : Self.smallReply) { cache(bytes, for: key) }
             return bytes
         }
-        return result?.0 ?? ChunkReply.pending(.fetching).encoded
+        return result ?? ChunkReply.pending(.fetching).encoded
     }
 
     private func compute(_ key: ReplyKey, in session: Session, isAnonymous: Bool) async -> ChunkReply {
-        guard let result = try? await session.sender.value(within: StatusPoll.briefHold) else {
+        let deadline = context.clock.now + StatusPoll.briefHold
+        guard let result = try? await session.sender.value(until: deadline, clock: context.clock) else {
             return .pending(.fetching)
         }
         do {

@@ -70,7 +70,7 @@ final class BaseChooser: Sendable {
             try? await context.clock.sleep(for: timeout)
             return nil
         }
-        let result = try? await choosing.run(key, within: timeout) { [self] in
+        return try? await choosing.value(for: key, within: timeout, clock: context.clock) { [self] in
             // Only a receiver waits with a timeout.
             let found = await compare(key, isUrgent: timeout != nil)
             // A diff also uses matches that are too short for a sketch.
@@ -78,7 +78,6 @@ final class BaseChooser: Sendable {
             choices.withLock { $0.set(bases, for: key, until: context.clock.now + .seconds(3600)) }
             return bases
         }
-        return result?.0
     }
 
     private func compare(_ key: Key, isUrgent: Bool) async -> [LayerName] {
@@ -121,7 +120,9 @@ final class BaseChooser: Sendable {
             try await context.clock.sleep(for: timeout)
             throw WholeLayerReason.busy
         }
-        return try await sketching.run(digest, within: timeout) { await self.read(digest, isUrgent: true) }.0
+        return try await sketching.value(for: digest, within: timeout, clock: context.clock) {
+            await self.read(digest, isUrgent: true)
+        }
     }
 
     private func sketch(of digest: Digest, isUrgent: Bool) async -> LayerSketch? {

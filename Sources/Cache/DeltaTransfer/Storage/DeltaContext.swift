@@ -37,7 +37,7 @@ final class DeltaContext: Sendable {
     private let smallDecoders: AsyncSemaphore
     /// The layers for which a delta failed. They are fetched whole for a while.
     let failures = Mutex(ExpiringCache<Digest, Void>(limit: 1024))
-    let wholeLayers = WholeLayerLog()
+    let wholeLayers: WholeLayerLog
     /// The number of downloads of layers and module zips that have ended.
     let endedDownloads = Watched(0)
     private let links = Mutex(ExpiringCache<String, SenderLink>(limit: 256))
@@ -56,6 +56,7 @@ final class DeltaContext: Sendable {
         self.metrics = metrics
         self.logger = logger
         self.clock = clock
+        wholeLayers = WholeLayerLog(clock: clock)
         cache = DeltaCache(directory: directory, store: store)
         finder = BaseFinder(store: store, peers: peers)
         self.settings = Mutex(settings)

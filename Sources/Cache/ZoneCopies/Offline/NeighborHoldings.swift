@@ -1,5 +1,6 @@
 internal import Gossip
 internal import PeerExchange
+internal import PullThrough
 internal import Support
 internal import Synchronization
 

@@ -2,6 +2,7 @@ internal import ChunkStore
 internal import Gossip
 internal import Logging
 internal import PeerExchange
+internal import PullThrough
 package import StatusReport
 package import Support
 internal import Synchronization

@@ -1,10 +1,10 @@
-internal import Support
+import Support
 
 extension SingleFlight {
     /// Joins the running work for `key` or starts `work`, and waits until `timeout` has passed on `clock`.
     /// - Parameter timeout: nil to wait indefinitely.
     /// - Throws: `CancellationError` or `OneShot.TimedOut`. The work continues in both cases.
-    func value(
+    package func value(
         for key: Key, within timeout: Duration?, clock: any MonotonicClock,
         _ work: @escaping @Sendable () async -> Value
     ) async throws -> Value {
