@@ -523,8 +523,8 @@ let testSuites: [Target] = [
     tests(
         "PullThroughTests",
         [
-            "Support", "Bandwidth", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "PullThrough",
-            "ServerTesting", "Logging", "NIOCore",
+            "Support", "Bandwidth", "Upstream", "Gossip", "ChunkStore", "FetchPlanning", "PeerExchange",
+            "PullThrough", "ServerTesting", "Logging", "NIOCore",
         ]),
     tests("OCITests", ["Support", "OCI"]),
     tests("GoModuleTests", ["Support", "GoModule", "ModuleTestSupport", "ServerTesting"]),

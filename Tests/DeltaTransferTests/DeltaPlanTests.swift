@@ -52,8 +52,7 @@ struct DeltaPlanTests {
         Row(
             "plain bytes reach the end first",
             [
-                paced, .wantDelta, accepted, .receivedPlain(0..<999, at: start),
-                .receivedPlain(999..<1000, at: start),
+                paced, .wantDelta, accepted, .receivedPlain(count: 1000, at: start), .abandon(.fastLink),
             ],
             [.request, .startDownload, .stopDownload, .count(.fastLink)]),
         Row(

@@ -60,13 +60,10 @@ package final class DeltaService: LayerDeltas {
         guard let digest = request.expected, let repository = RepositoryKey(request.name.text)?.value else {
             return nil
         }
-        let sources = request.sources.map {
-            let source = LayerSource(plain: $0.member, sender: $0.member as? any HTTPDeltaSource)
-            return Fallback(source, onAnyFailure: $0.onAnyFailure)
-        }
+        let first = request.sources.first.map { LayerSource($0.member) }
         let name = LayerName(repository, digest)
         return LayerFetch(
-            name, size: request.size, isPublic: request.access == .public, from: sources, demand: demand,
+            name, size: request.size, isPublic: request.access == .public, firstSource: first, demand: demand,
             context, chunkBases)
     }
 

@@ -2,7 +2,7 @@
 ///
 /// Among sources of one kind, the soonest is first. A source precedes one of a preferred kind only if it
 /// *outpaces* that one, because its bytes cost WAN traffic or requests to an upstream.
-package struct SourceRanking: Sendable {
+package struct SourceRanking: Equatable, Sendable {
     /// How many times sooner a source must deliver to outpace one of a preferred kind.
     package static let advantage = 4.0
     /// The seconds that it must save at least.

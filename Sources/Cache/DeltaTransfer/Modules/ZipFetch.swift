@@ -40,13 +40,6 @@ final class ZipFetch: LayerTransfer {
         self.context = context
     }
 
-    var sources: [Fallback<any BodySource>] {
-        request.sources.map { source in
-            guard let parent = Self.parent(source.member) else { return source }
-            return Fallback(ParentSource(fetch: self, plain: parent), onAnyFailure: source.onAnyFailure)
-        }
-    }
-
     var isRebuilding: Bool { current.withLock { $0?.fetch.isRebuilding ?? false } }
     var savesBytes: Bool { current.withLock { $0?.fetch.savesBytes ?? false } }
     var reduction: SourceMeter.Reduction? { current.withLock { $0?.fetch.reduction } }
@@ -68,21 +61,25 @@ final class ZipFetch: LayerTransfer {
         await current.withLock { $0.take() }?.fetch.end()
     }
 
-    func fill(_ ingest: Ingest, from supply: PeerSupply) async throws {
-        guard let fetch = await fetch(for: ingest, from: supply) else { return try await supply.fetchPlain() }
-        try await fetch.fill(ingest, from: supply)
+    func mayRebuild(from peers: OfferingPeers) -> Bool {
+        peers.size >= (peers.isRemote ? TargetLayer.smallest : TargetLayer.smallLimit)
+    }
+
+    func negotiate(with peers: OfferingPeers, having ingest: Ingest) async throws(UpstreamFailure)
+        -> (any DeltaSupply)?
+    {
+        try await fetch(for: ingest, from: peers)?.negotiate(with: peers, having: ingest)
     }
 
     /// Returns nil if the zip cannot be rebuilt.
-    private func fetch(for ingest: Ingest, from supply: PeerSupply) async -> LayerFetch? {
-        let (size, isRemote) = (supply.size, supply.body.remoteHolder != nil)
-        guard size >= (isRemote ? TargetLayer.smallest : TargetLayer.smallLimit) else { return nil }
+    private func fetch(for ingest: Ingest, from supply: OfferingPeers) async -> LayerFetch? {
+        let size = supply.size
         let bases = await ZipBases.find(for: zip, in: context.store)
         guard !bases.isEmpty || size >= TargetLayer.smallLimit else { return nil }
         let parent = request.sources.first.flatMap { Self.parent($0.member) }
         var digest = supply.body.metadata.digest
         // The peer is still downloading the zip.
-        if digest == nil, isRemote, !bases.isEmpty, ingest.presentCount == 0, let parent {
+        if digest == nil, supply.isRemote, !bases.isEmpty, ingest.presentCount == 0, let parent {
             switch try? await describe(at: parent) {
             case .stored(let found, size, _, _): digest = found
             case .zip(let response): response.body.cancel()
@@ -96,10 +93,12 @@ final class ZipFetch: LayerTransfer {
         return await fetch(digest, size: size, isPrivate: !supply.isPublic, bases, from: source)
     }
 
-    fileprivate func open(_ parent: UpstreamSource, from offset: Int64, validator: String?)
-        async throws(UpstreamFailure)
-        -> UpstreamResponse
+    func open(_ source: any BodySource, from offset: Int64, gapEnd: Int64?, validator: String?)
+        async throws(UpstreamFailure) -> SourceAnswer
     {
+        guard let parent = Self.parent(source), gapEnd == nil else {
+            return SourceAnswer(try await source.open(from: offset, to: gapEnd, validator: validator))
+        }
         let bases = await ZipBases.find(for: zip, in: context.store)
         // A resumed transfer has its delta already.
         let offered = offset == 0 && current.withLock { $0 == nil } ? bases.map(\.name) : []
@@ -115,17 +114,16 @@ final class ZipFetch: LayerTransfer {
             }
             let reply = DeltaCandidate.EarlyReply(
                 bases: offered, bytes: status, isPrivate: isPrivate || source.isPrivate)
-            let response = try await fetch(
+            var answer = try await fetch(
                 digest, size: size, isPrivate: reply.isPrivate, bases, from: source,
                 earlyReply: status.isEmpty ? nil : reply
             )
-            .open(LayerSource(plain: source, sender: source), from: offset)
-            var metadata = response.metadata
-            if isRebuilding { metadata.validator = source.entityTag }
-            if metadata.offset > 0, let validator { metadata.validator = validator }
-            return UpstreamResponse(metadata: metadata, body: response.body)
+            .open(source, from: offset, gapEnd: nil, validator: nil)
+            if isRebuilding { answer.metadata.validator = source.entityTag }
+            if answer.metadata.offset > 0, let validator { answer.metadata.validator = validator }
+            return answer
         case .zip(let response):
-            if offset == 0 { return response }
+            if offset == 0 { return SourceAnswer(response) }
             response.body.cancel()
         case .stored, .unavailable: break
         }
@@ -135,13 +133,13 @@ final class ZipFetch: LayerTransfer {
         guard bases.isEmpty, offset == 0, let size = response.metadata.total, size >= TargetLayer.smallLimit,
             let tag = response.metadata.validator,
             let digest = try? Digest(parsing: "sha256:\(tag.dropFirst().dropLast())")
-        else { return response }
+        else { return SourceAnswer(response) }
         let source = ZipSource(parent: parent, digest: digest, isPrivate: request.access == .private)
         var metadata = response.metadata
         metadata.authenticated = metadata.authenticated || source.isPrivate
         return await fetch(digest, size: size, isPrivate: metadata.authenticated, [], from: source).accompany(
             UpstreamResponse(metadata: metadata, body: response.body),
-            from: LayerSource(plain: source, sender: source))
+            from: LayerSource(source))
     }
 
     /// Returns the running transfer if it is for the same bytes, or else a new one.
@@ -157,7 +155,7 @@ final class ZipFetch: LayerTransfer {
         await end()
         let fetch = LayerFetch(
             LayerName(zip, digest), size: size, isPublic: request.access == .public,
-            from: source.map { [Fallback(LayerSource(plain: $0, sender: $0))] } ?? [], demand: demand,
+            firstSource: source.map(LayerSource.init), demand: demand,
             context, chunkBases,
             bases: bases.filter { $0.isPublic || isPrivate }, earlyReply: earlyReply, partial: partial)
         current.withLock { $0 = (digest, isPrivate, fetch) }
@@ -203,19 +201,5 @@ final class ZipFetch: LayerTransfer {
 
     private static func parent(_ source: any BodySource) -> UpstreamSource? {
         (source as? UpstreamSource).flatMap { $0.isParent ? $0 : nil }
-    }
-}
-
-private struct ParentSource: BodySource {
-    let fetch: ZipFetch
-    let plain: UpstreamSource
-
-    var name: String { plain.name }
-
-    func open(from offset: Int64, to end: Int64?, validator: String?) async throws(UpstreamFailure)
-        -> UpstreamResponse
-    {
-        guard end == nil else { return try await plain.open(from: offset, to: end, validator: validator) }
-        return try await fetch.open(plain, from: offset, validator: validator)
     }
 }

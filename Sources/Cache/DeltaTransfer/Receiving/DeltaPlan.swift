@@ -34,7 +34,7 @@ struct DeltaPlan: Sendable {
         case interrupted
         /// The layer's readers were admitted with the visibility of a plain response.
         case openedPlain(isPrivate: Bool)
-        case receivedPlain(Range<Int64>, at: ContinuousClock.Instant)
+        case receivedPlain(count: Int64, at: ContinuousClock.Instant)
         case receivedRebuilt(at: ContinuousClock.Instant)
         /// The delta has yielded the layer's last byte, and has been counted.
         case completed(SourceMeter.Reduction)
@@ -118,10 +118,9 @@ struct DeltaPlan: Sendable {
         case (_, .openedPlain(let isPrivate)):
             isServedAsPublic = !isPrivate
             if isServedAsPublic, phase == .delta(isPrivate: true) { return finish(counting: .failed) }
-        case (_, .receivedPlain(let range, let now)):
-            plainBytes += Int64(range.count)
+        case (_, .receivedPlain(let count, let now)):
+            plainBytes += count
             lastDelivery = now
-            if range.upperBound == pacedSize { return handle(.abandon(.fastLink)) }
         case (_, .receivedRebuilt(let now)): lastDelivery = now
         case (.delta, .completed(let result)): reduction = result
         case (.delta, .changeSender) where !isComplete && pacedSize == nil:

@@ -9,11 +9,11 @@ import Support
 import Synchronization
 import Upstream
 
-/// Fetches one blob as its `DeltaPlan` decides, and falls back to the blob itself from wherever the delta fails.
+/// Negotiates and receives the delta of one blob, as its `DeltaPlan` decides.
 actor LayerFetch: LayerTransfer {
     let name: LayerName
     let context: DeltaContext
-    private let layerSources: [Fallback<LayerSource>]
+    private let firstSource: LayerSource?
     private let size: Int64?
     private let isPublic: Bool
     /// The bases of a module zip; nil for a layer.
@@ -36,7 +36,7 @@ actor LayerFetch: LayerTransfer {
     private var lease: BaseLease?
 
     init(
-        _ name: LayerName, size: Int64?, isPublic: Bool, from sources: [Fallback<LayerSource>],
+        _ name: LayerName, size: Int64?, isPublic: Bool, firstSource: LayerSource?,
         demand: Watched<DownloadDemand>, _ context: DeltaContext, _ chunkBases: ChunkBases,
         bases: [BaseCandidate]? = nil, earlyReply: DeltaCandidate.EarlyReply? = nil,
         partial: PartialDownload = PartialDownload()
@@ -47,24 +47,17 @@ actor LayerFetch: LayerTransfer {
         self.context = context
         self.chunkBases = chunkBases
         self.partial = partial
-        layerSources = sources
+        self.firstSource = firstSource
         zipBases = bases
         self.earlyReply = earlyReply
         self.demand = demand
         plan = Watched(DeltaPlan(now: context.clock.now))
     }
 
-    nonisolated var sources: [Fallback<any BodySource>] {
-        layerSources.map {
-            Fallback(DeltaSource(fetch: self, source: $0.member), onAnyFailure: $0.onAnyFailure)
-        }
-    }
-
     nonisolated var isRebuilding: Bool { plan.value.isRebuilding }
     nonisolated var savesBytes: Bool { isRebuilding && !isDoubtful }
     nonisolated var isDoubtful: Bool { plan.value.isDoubtful }
     nonisolated var isPaced: Bool { plan.value.pacedSize != nil }
-    nonisolated var isUndecided: Bool { plan.value.phase == .undecided }
     nonisolated var reduction: SourceMeter.Reduction? { plan.value.reduction }
     private var clock: any MonotonicClock { context.clock }
 
@@ -132,7 +125,7 @@ actor LayerFetch: LayerTransfer {
     /// - Throws: if no sender could be reached. The decision is then still open.
     private func decide(
         size: Int64?, from offset: Int64, isPublic: Bool, over channels: [any DeltaChannel],
-        supply: PeerSupply? = nil, isOpen: Bool = false
+        supply: OfferingPeers? = nil, isOpen: Bool = false
     ) async throws(UpstreamFailure) {
         guard plan.value.phase == .undecided else { return }
         do {
@@ -237,23 +230,16 @@ actor LayerFetch: LayerTransfer {
 
     // MARK: reading
 
-    /// The bytes that the delta has yielded and taken; nil if the rest must be fetched whole.
-    var progress: (rebuilt: Int64, received: Int64)? {
-        isRebuilding ? (download?.rebuilt ?? 0, download?.transferred.bytes ?? 0) : nil
-    }
-
-    /// Returns the next bytes from the delta, or nil if the rest must be fetched whole.
-    func bytes(from offset: Int64) async throws(UpstreamFailure) -> ByteBuffer? {
-        while download != nil {
-            if let bytes = try await bytes(from: offset, within: DeltaPlan.keepAliveInterval) { return bytes }
-        }
-        return nil
+    /// The bytes that the delta has yielded and taken.
+    var progress: (rebuilt: Int64, received: Int64) {
+        (download?.rebuilt ?? 0, download?.transferred.bytes ?? 0)
     }
 
     /// Returns the next bytes from the delta. Returns nil if there are none in time, and when the sender has replied.
     func bytes(from offset: Int64, within timeout: Duration) async throws(UpstreamFailure) -> ByteBuffer? {
         guard let download else {
-            do { try await wait(within: timeout) { $0.phase != .requesting } } catch { throw .cancelled }
+            do { try await wait(within: timeout) { $0.phase != .measuring && $0.phase != .requesting } } catch
+            { throw .cancelled }
             return nil
         }
         let delta = download.delta
@@ -287,19 +273,30 @@ actor LayerFetch: LayerTransfer {
         }
     }
 
-    /// Opens the blob at a source, as `BodySource.open` does.
-    /// - Parameter plainEnd: where the response ends if no delta is used.
-    func open(_ source: LayerSource, from offset: Int64, plainEnd: Int64? = nil) async throws(UpstreamFailure)
-        -> UpstreamResponse
+    /// Continues an interrupted delta.
+    func resume() { download?.resume() }
+
+    /// Leaves the rest of the blob, if there is any, to plain bytes.
+    func stopRebuilding(isComplete: Bool) {
+        guard isRebuilding else { return }
+        // The last piece may have arrived plain, long before the delta reached it.
+        if isComplete, let download, download.rebuilt > plan.value.plainBytes { download.complete() }
+        handle(.abandon(.fastLink))
+    }
+
+    // MARK: with a server
+
+    func open(_ plain: any BodySource, from offset: Int64, gapEnd: Int64?, validator: String?)
+        async throws(UpstreamFailure) -> SourceAnswer
     {
         let start = clock.now
-        let (plain, channels) = (source.plain, source.channels)
+        let channels = LayerSource(plain).channels
         guard !channels.isEmpty else {
             // If this source fails, peers can still send a delta or chunks.
-            let response = try await plain.open(from: offset, to: plainEnd, validator: nil)
+            let response = try await plain.open(from: offset, to: gapEnd, validator: nil)
             try await decide(size: size, from: offset, isPublic: isPublic, over: [])
             handle(.abandon(.failed))
-            return response
+            return SourceAnswer(response)
         }
         if let last = download, last.delta.channel.name != plain.name, demand.value != .client {
             handle(.changeSender)
@@ -311,32 +308,29 @@ actor LayerFetch: LayerTransfer {
             return paced(
                 try await plain.open(from: offset, to: nil, validator: nil), plain, range, since: start)
         }
-        if let download, download.delta.channel.name == plain.name {
-            download.resume()
-            let (size, isPrivate) = (download.delta.target.size, download.delta.isPrivate)
+        let link = context.link(to: plain.name)
+        if let delta = download?.delta, delta.channel.name == plain.name {
             var metadata = UpstreamMetadata()
             metadata.offset = offset
-            metadata.total = size
-            metadata.length = size - offset
-            metadata.authenticated = isPrivate
-            metadata.isPublic = !isPrivate
-            return UpstreamResponse(
-                metadata: metadata, body: RebuiltBody(self, plain, offset..<size, isPrivate: isPrivate))
+            metadata.total = delta.target.size
+            metadata.authenticated = delta.isPrivate
+            metadata.isPublic = !delta.isPrivate
+            let rebuild = LayerRebuild(self, from: .server, size: delta.target.size, over: link, since: start)
+            return SourceAnswer(metadata, delta: rebuild, plain: plain)
         }
-        let response = try await plain.open(from: offset, to: plainEnd, validator: nil)
+        let source = measuresLink ? MeasuredSource(plain: plain, link: link) : plain
+        let response = try await source.open(from: offset, to: gapEnd, validator: nil)
         // If there is a delta, another source answers while its sender does not.
         handle(.abandon(.failed))
-        guard measuresLink else { return response }
-        return UpstreamResponse(
-            metadata: response.metadata, body: MeasuredBody(response.body, over: context.link(to: plain.name))
-        )
+        return SourceAnswer(response)
     }
 
     /// Continues a plain response from the start of the blob with chunks, if the zone turns out to have most of them.
-    func accompany(_ response: UpstreamResponse, from source: LayerSource) async -> UpstreamResponse {
+    func accompany(_ response: UpstreamResponse, from source: LayerSource) async -> SourceAnswer {
         let start = clock.now
         try? await decide(size: size, from: 0, isPublic: isPublic, over: source.channels, isOpen: true)
-        return pacedRange(from: 0).map { paced(response, source.plain, $0, since: start) } ?? response
+        return pacedRange(from: 0).map { paced(response, source.plain, $0, since: start) }
+            ?? SourceAnswer(response)
     }
 
     /// Returns the rest of the layer if a `Pacer` chooses its source.
@@ -348,50 +342,53 @@ actor LayerFetch: LayerTransfer {
     private func paced(
         _ response: UpstreamResponse, _ plain: any BodySource, _ range: Range<Int64>,
         since start: ContinuousClock.Instant
-    ) -> UpstreamResponse {
-        let isPrivate = response.metadata.authenticated
-        handle(.openedPlain(isPrivate: isPrivate))
-        download?.resume()
+    ) -> SourceAnswer {
+        handle(.openedPlain(isPrivate: response.metadata.authenticated))
         guard response.metadata.offset == range.lowerBound, response.metadata.total == range.upperBound else {
             handle(.abandon(.failed))
-            return response
+            return SourceAnswer(response)
         }
-        let reader = PacedReader(
-            self, range: range, over: context.link(to: plain.name), since: start, body: response.body
-        ) { try await plain.resume($0..<range.upperBound, isPrivate: isPrivate).drain(into: $1) }
-        return UpstreamResponse(
-            metadata: response.metadata,
-            body: RebuiltBody(self, plain, range, isPrivate: isPrivate, paced: reader))
+        let link = context.link(to: plain.name)
+        return SourceAnswer(
+            response.metadata,
+            delta: LayerRebuild(self, from: .server, size: range.upperBound, over: link, since: start),
+            plain: MeasuredSource(plain: plain, link: link), body: MeasuredBody(response.body, over: link))
     }
 
     // MARK: with peers
 
-    func fill(_ ingest: Ingest, from supply: PeerSupply) async throws {
-        var fill = PeerFill(self, into: ingest, from: supply)
-        try await fill.run()
+    nonisolated func mayRebuild(from peers: OfferingPeers) -> Bool {
+        peers.isRemote || peers.size >= TargetLayer.smallLimit && plan.value.phase == .undecided
     }
 
-    /// Decides on a delta for a blob that peers have, and returns the link to them.
-    func decide(for supply: PeerSupply, from offset: Int64) async throws(UpstreamFailure) -> SenderLink {
-        let isRemote = supply.body.remoteHolder != nil
-        if !isRemote { handle(.askedNeighbors) }
+    func negotiate(with peers: OfferingPeers, having ingest: Ingest) async throws(UpstreamFailure)
+        -> (any DeltaSupply)?
+    {
+        guard mayRebuild(from: peers) else { return nil }
+        if !peers.isRemote { handle(.askedNeighbors) }
         // A parent comes first, because it can fetch a base that it lacks.
-        let parent = isRemote ? layerSources.first?.member.channels ?? [] : []
-        let peer =
-            context.peers.map { [PeerDeltaChannel(peers: $0, peer: supply.holder, clock: clock)] } ?? []
-        try await decide(
-            size: supply.size, from: offset, isPublic: supply.isPublic, over: parent + peer, supply: supply)
-        return context.link(to: parent.first?.name ?? supply.holder.description)
+        let parent = peers.isRemote ? firstSource?.channels ?? [] : []
+        let peer = context.peers.map { [PeerDeltaChannel(peers: $0, peer: peers.holder, clock: clock)] } ?? []
+        do {
+            try await decide(
+                size: peers.size, from: ingest.contiguousEnd, isPublic: peers.isPublic, over: parent + peer,
+                supply: peers)
+        } catch {
+            leavePeers(Task.isCancelled ? .outpaced : .interrupted)
+            throw error
+        }
+        guard isRebuilding else {
+            leavePeers(.filled)
+            return nil
+        }
+        let link = context.link(to: parent.first?.name ?? peers.holder.description)
+        return LayerRebuild(
+            self, from: .peers, size: peers.size, over: link, since: peers.start)
     }
 
-    /// Continues an interrupted delta.
-    func resume() { download?.resume() }
-
-    /// Leaves the rest of the blob, if there is any, to plain bytes.
-    func stopRebuilding(isComplete: Bool) {
-        guard isRebuilding else { return }
-        // The last piece may have arrived plain, long before the delta reached it.
-        if isComplete, let download, download.rebuilt > plan.value.plainBytes { download.complete() }
-        handle(.abandon(.fastLink))
+    /// Records how the delta from peers has ended. After neighbors, a source outside the zone decides anew.
+    func leavePeers(_ event: DeltaPlan.Event) {
+        handle(event)
+        handle(.leftNeighbors)
     }
 }

@@ -32,18 +32,17 @@ final class SuspectParts: Sendable {
     private static let lifetime = Duration.seconds(600)
     private let parts = Mutex(ExpiringCache<Digest, [PartialPiece.Given]>(limit: 64))
 
-    func note(_ new: [PartialPiece.Given], of body: Digest) {
+    func note(_ new: [PartialPiece.Given], of body: Digest, now: ContinuousClock.Instant) {
         guard !new.isEmpty else { return }
-        let now = ContinuousClock.now
         parts.withLock { parts in
             parts.set((parts.value(for: body, now: now) ?? []) + new, for: body, until: now + Self.lifetime)
         }
     }
 
-    func remove(_ body: Digest) -> [PartialPiece.Given] {
+    func remove(_ body: Digest, now: ContinuousClock.Instant) -> [PartialPiece.Given] {
         parts.withLock { parts in
             defer { parts.remove(body) }
-            return parts.value(for: body, now: .now) ?? []
+            return parts.value(for: body, now: now) ?? []
         }
     }
 }

@@ -54,7 +54,7 @@ package struct BodyPrefix: Sendable, Equatable {
     /// Returns whether an in-flight body starts with this prefix. Waits until enough of the body has arrived.
     package func begins(_ subscription: Download.Subscription) async -> Bool {
         let download = subscription.download
-        download.wantAll()
+        download.handle(.wantsAll)
         while let ingest = download.state.withLock({ $0.relay == nil ? $0.ingest : nil }) {
             let contiguousEnd = ingest.contiguousEnd
             guard contiguousEnd < count else {

@@ -12,9 +12,6 @@ public protocol BodySource: Sendable {
     func open(
         from offset: Int64, to end: Int64?, validator: String?
     ) async throws(UpstreamFailure) -> UpstreamResponse
-    /// Requests a gap between the bytes that a download has. A source may continue beyond its end if that
-    /// costs little, as with a delta.
-    func open(gap: Range<Int64>) async throws(UpstreamFailure) -> UpstreamResponse
     /// Is called if a body that came from this source alone did not have its digest.
     func sentBadData()
 }
@@ -35,48 +32,6 @@ extension BodySource {
     public var sharedServer: SharedServer? { nil }
 
     public func sentBadData() {}
-
-    public func open(gap: Range<Int64>) async throws(UpstreamFailure) -> UpstreamResponse {
-        try await open(from: gap.lowerBound, to: gap.upperBound, validator: nil)
-    }
-
-    /// Resumes the body at `offset`. The response starts either at `offset` or at the beginning.
-    /// - Throws: `.unusable` also if the source's body ends at or before `offset`, as with a captive portal
-    ///   page. With a validator, such a response is valid and means that the resource has changed.
-    func rest(
-        from offset: Int64, to end: Int64?, validator: String?, isGap: Bool = false
-    ) async throws(UpstreamFailure) -> UpstreamResponse {
-        let answer = try await partOrWhole(from: offset, to: end, validator: validator, isGap: isGap)
-        let metadata = answer.metadata
-        var rejectionReason: String?
-        if ![0, offset].contains(metadata.offset) {
-            rejectionReason = "the response starts at byte \(metadata.offset)"
-        }
-        if offset > 0, validator == nil, let total = metadata.total, total <= offset {
-            rejectionReason = "the total size is \(total)"
-        }
-        guard let rejectionReason else { return answer }
-        answer.body.cancel()
-        throw .unusable(upstream: name, reason: "requested offset \(offset), but \(rejectionReason)")
-    }
-
-    /// Some servers and firewalls answer every range request with 416, so a 416 is accepted only if the
-    /// length of the whole body confirms it.
-    private func partOrWhole(
-        from offset: Int64, to end: Int64?, validator: String?, isGap: Bool
-    ) async throws(UpstreamFailure) -> UpstreamResponse {
-        do {
-            if isGap, let end { return try await open(gap: offset..<end) }
-            return try await open(from: offset, to: end, validator: validator)
-        } catch {
-            guard case .refused(let refusal) = error, refusal.status == 416, offset > 0 || end != nil
-            else { throw error }
-            let whole = try await open(from: 0, to: nil, validator: nil)
-            guard offset > 0, let total = whole.metadata.total, total <= offset else { return whole }
-            whole.body.cancel()
-            throw error
-        }
-    }
 }
 
 /// A body source that is a module zip on an upstream.

@@ -45,17 +45,18 @@ extension Download {
             return
         }
         var left: [PartialPiece.Given] = []
-        for part in coordinator.suspectParts.remove(expected) {
+        for part in coordinator.suspectParts.remove(expected, now: clock.now) {
             if let bytes = try? await ingest.read(part.range), part.isOf(bytes) { continue }
             left.append(part)
         }
-        coordinator.suspectParts.note(left, of: expected)
+        coordinator.suspectParts.note(left, of: expected, now: clock.now)
     }
 
     /// Penalizes the peers whose earlier parts differ from the complete, verified body.
     func judgeSuspected(by ingest: Ingest) async {
         let suspected =
-            arriving.drainSuspected() + (request.expected.map { coordinator.suspectParts.remove($0) } ?? [])
+            arriving.drainSuspected()
+            + (request.expected.map { coordinator.suspectParts.remove($0, now: clock.now) } ?? [])
         var named: Set<PeerName> = []
         for part in suspected {
             let peer = PeerName(part.node)

@@ -16,14 +16,17 @@ extension Download {
     }
 
     /// Describes the download for the choice of its next source.
-    func search(having ingest: Ingest?) -> SourceSearch {
+    func search(localZoneFailed: Bool) -> SourceSearch {
+        let ingest = ingest
         var search = SourceSearch()
+        search.localZoneFailed = localZoneFailed
         search.present = ingest?.present ?? []
         search.missing = (request.size ?? ingest?.size).map { $0 - (ingest?.presentCount ?? 0) }
-        let (mayPassNodes, isSlow) = state.withLock { ($0.plan.mayPassNodes, $0.plan.localZoneIsSlow) }
+        let tries = state.withLock { $0.plan.peers }
+        let isSlow = tries.isLocalZoneSlow
         search.localZoneIsSlow = isSlow
         // A bucket may lack the body, so it replaces peers only after a trial.
-        search.servers = servers.filter { mayPassNodes && $0.kind == .upstream }.map {
+        search.servers = servers.filter { tries.mayBePassed && $0.kind == .upstream }.map {
             coordinator.meter.estimate(ofServer: $0.source.name, $0.kind)
         }
         // A peer may have been measured while the neighbors shared the link. Its transfer shows whether it is slow.
@@ -31,7 +34,9 @@ extension Download {
         for index in search.servers.indices where !isSlow {
             search.servers[index].rate = search.servers[index].rate.map { $0 / Double(1 + min(neighbors, 7)) }
         }
-        search.leaseRequest = leaseRequest()
+        // A node that has left slow peers follows no zone again, unless the faster source has failed.
+        search.leaseRequest = tries.arePassed || relay != nil ? nil : leaseRequest()
+        if tries.mayBePassed { search.leaseRequest?.abandoned = tries.abandoned }
         return search
     }
 

@@ -3,12 +3,13 @@ import ChunkStore
 import PeerExchange
 import Support
 import Synchronization
+import Upstream
 
 /// An in-flight download of one body, shared by all of its readers.
 ///
 /// `FetchCoordinator` owns the download, which runs in its own task. Readers subscribe, read the received
 /// bytes at their own pace and leave; no reader can stall another. `PullPlan` decides where the bytes come
-/// from, `Transfer` fetches them, and `DownloadReader` is one reader.
+/// from, `Transfer` performs its effects, `DownloadSink` takes the bytes, and `DownloadReader` is one reader.
 package final class Download: Sendable {
     enum OpenResult: Sendable {
         /// The body turned out to be cached already.
@@ -25,8 +26,6 @@ package final class Download: Sendable {
         /// Those of `clients` that are peers.
         var peers: Set<UInt64> = []
         var nextReader: UInt64 = 0
-        /// When a peer last requested bytes of the body. A peer has no subscription between two requests.
-        var peerAsked: ContinuousClock.Instant?
         /// The names, other than the request's own, under which readers requested the body.
         var otherNames: [ReferenceName] = []
         /// Whether new readers are rejected.
@@ -38,25 +37,15 @@ package final class Download: Sendable {
         var ingest: Ingest?
         /// Set when the body can no longer be stored.
         var relay: Relay?
-        /// Fulfilled when a reader subscribes, or needs more, while the transfer is on standby.
-        var demand: OneShot<Bool>?
-        /// Fulfilled at the plan's next step.
+        /// Fulfilled at the plan's next event.
         var progress: OneShot<Void>?
-        /// Called when the last reader leaves, to cancel an abandoned transfer from peers.
-        var whenLonely: (@Sendable () -> Void)?
 
         var layerDemand: DownloadDemand {
             if clients.count > peers.count { return .client }
-            return peers.isEmpty && peerAsked == nil ? .background : .peer
-        }
-
-        func isWanted(_ now: ContinuousClock.Instant) -> Bool {
-            !readers.isEmpty || peerAsked.map { now - $0 < Download.peerTimeout } ?? false
+            return peers.isEmpty && plan.demand.peerAskedAt == nil ? .background : .peer
         }
     }
 
-    /// How long a peer counts as a reader after its last request.
-    static let peerTimeout = Duration.seconds(3)
     /// How long a download waits for its delta bases to be committed.
     private static let baseTimeout = Duration.seconds(10)
 
@@ -66,15 +55,23 @@ package final class Download: Sendable {
     let layer: (any LayerTransfer)?
     /// The name of the source that is the second tier.
     let bucket: String?
-    private let layerDemand = Watched(DownloadDemand.background)
-    /// The request before `layer` replaced its sources.
+    let layerDemand = Watched(DownloadDemand.background)
+    /// The request before the bucket was added to its sources.
     let originalRequest: FetchRequest
+    /// Set if the download passes only this range on to its one reader, because the body cannot be stored.
+    let window: Range<Int64>?
+    /// The nodes that have forwarded the first request.
+    let chain = RequestChain.current
+    /// The plan's effects, in order.
+    let effects: AsyncStream<PullPlan.Effect>
+    private let queue: AsyncStream<PullPlan.Effect>.Continuation
+    let lease = HeldLease()
     /// Fulfilled when the response to a reader can begin.
     let head = OneShot<Result<OpenResult, FetchFailure>>()
     /// Fulfilled with the body's size when the last bytes may be sent, or with the failure.
     let proven = OneShot<Result<Int64, FetchFailure>>()
-    /// Fulfilled when readers may switch to the relay.
-    let relayed = OneShot<Void>()
+    /// Fulfilled when the body is verified or has failed, or when readers must switch to the relay.
+    let settled = OneShot<Void>()
     let state: Mutex<State>
     let contributors = BodyContributors()
     let partials = NeighborPartials()
@@ -98,16 +95,16 @@ package final class Download: Sendable {
     ///   - count: the number of bytes that it needs; nil for the rest of the body.
     init(
         _ request: FetchRequest, coordinator: FetchCoordinator, firstByte: Int64 = 0, count: Int64? = nil,
-        prefersNodes: Bool = true, predecessors: [Download] = []
+        window: Range<Int64>? = nil, prefersNodes: Bool = true, predecessors: [Download] = []
     ) {
+        (effects, queue) = AsyncStream.makeStream()
         originalRequest = request
+        self.window = window
         var request = request
         if let expected = request.expected {
             request.sources = coordinator.wrongAnswers.ordered(request.sources, for: expected)
         }
-        layer = coordinator.deltas?.transfer(for: request, demand: layerDemand)
-        request.sources = layer?.sources ?? request.sources
-        // The first source that a layer's transfer opens decides on a delta, and the second tier offers none.
+        layer = window == nil ? coordinator.deltas?.transfer(for: request, demand: layerDemand) : nil
         let bucket = request.expected == nil ? nil : coordinator.secondTier?.source(for: request)
         self.bucket = bucket?.name
         if let expected = request.expected, let bucket {
@@ -124,6 +121,7 @@ package final class Download: Sendable {
         body.isDigestNamed = request.expected != nil
         (body.size, body.limit, body.fillLimit) = (request.size, request.limit, request.fillLimit)
         (body.firstByte, body.firstCount) = (firstByte, count)
+        body.window = window
         body.asksNodes = coordinator.peers != nil && request.peers != nil
         body.asksNodesLast = !prefersNodes
         body.isForNobody = request.isRefresh
@@ -137,6 +135,9 @@ package final class Download: Sendable {
         let earlier = predecessors.withLock { exchange(&$0, with: []) }
         for download in earlier { try? await download.ended.value() }
         do {
+            guard window == nil else {
+                return try await Transfer(self, VerifierFeed(DigestVerifier(), expected: nil)).run()
+            }
             if !request.isRefresh, let (reference, object) = try await coordinator.local(request.name) {
                 state.withLock { $0.isClosed = true }
                 head.fulfil(.success(.cached(reference, object)))
@@ -147,8 +148,7 @@ package final class Download: Sendable {
             let feed = VerifierFeed(request.verifier(), expected: request.expected)
             let remains = await remains(feed)
             state.withLock { $0.ingest = remains }
-            var transfer = Transfer(self, feed, remains)
-            try await transfer.run()
+            try await Transfer(self, feed).run()
         } catch {
             await fail(FetchFailure(error))
         }
@@ -158,12 +158,12 @@ package final class Download: Sendable {
     /// A client receives a body before it is committed, and may request the next version at once.
     private func waitForBases() async {
         guard let layer else { return }
-        let deadline = ContinuousClock.now + Self.baseTimeout
+        let deadline = clock.now + Self.baseTimeout
         for other in coordinator.runningFlights {
             guard case .success(let size)? = other.proven.current,
                 layer.waitsForCommit(of: other.request.name, size: size)
             else { continue }
-            do { try await other.ended.value(within: max(.zero, deadline - .now)) } catch { return }
+            do { try await other.ended.value(until: deadline, clock: clock) } catch { return }
         }
     }
 
@@ -179,56 +179,50 @@ package final class Download: Sendable {
         }
     }
 
-    /// Passes the outcome of the last step to the plan and returns the next step.
-    func next(_ event: PullPlan.Event) -> PullPlan.Step {
-        let (step, progress) = state.withLock { state in
-            switch event {
-            case .outpaced, .passedOver:
-                if !exchange(&state.isOutpaced, with: true) { coordinator.metrics.outpaced.add() }
-            default: break
-            }
-            let now = ContinuousClock.now
-            let step = state.plan.next(event, isWanted: state.isWanted(now), now: now)
-            // Under the same lock, so that a new reader either wakes the transfer or finds the download
-            // closed.
-            switch step {
-            // The first reader may have requested the whole body before the transfer went on standby.
-            case .waitForDemand: state.demand = state.plan.isDue ? nil : OneShot()
-            case .giveUp: state.isClosed = true
-            default: break
-            }
-            return (step, state.progress.take())
-        }
+    // MARK: the plan
+
+    /// Passes an event to the plan, and queues its effects for the transfer.
+    @discardableResult
+    func handle(_ event: PullPlan.Event) -> [PullPlan.Effect] {
+        let (effects, progress) = state.withLock { (handle(event, &$0), $0.progress.take()) }
         progress?.fulfil(())
-        return step
+        return effects
     }
 
-    /// Waits until a reader subscribes or needs more.
-    /// - Returns: false on timeout.
-    func waitForDemand(for timeout: Duration) async -> Bool {
-        let (demand, isLonely) = state.withLock { ($0.demand, $0.readers.isEmpty) }
-        guard let demand else { return true }
-        if isLonely { coordinator.parked(demand) }
-        if let came = try? await demand.value(within: timeout) { return came }
-        return !demand.fulfil(false)
+    /// The lock orders the effects, and makes a new reader either resume the download or find it closed.
+    @discardableResult
+    func handle(_ event: PullPlan.Event, _ state: inout State) -> [PullPlan.Effect] {
+        let effects = state.plan.handle(event, now: clock.now)
+        if state.plan.peers.arePassed, !exchange(&state.isOutpaced, with: true) {
+            coordinator.metrics.outpaced.add()
+        }
+        if effects.contains(where: \.isGivingUp) { state.isClosed = true }
+        coordinator.observer.withLock { $0 }?(event, effects)
+        for effect in effects { queue.yield(effect) }
+        return effects
     }
 
-    /// Returns whether the body has no readers, and too much is missing to finish it without any.
-    func isAbandoned(at received: Int64) -> Bool {
-        state.withLock { !$0.isWanted(.now) && !$0.plan.continuesWithoutReaders(received: received) }
-    }
+    /// Whether the body has a reader, or a peer requested it a moment ago.
+    var isWanted: Bool { state.withLock { $0.plan.demand.isWanted(clock.now) } }
+    /// Whether the main transfer is paused, because the readers want only ranges.
+    var isLazy: Bool { state.withLock { $0.plan.demand.isLazy } }
+    var ingest: Ingest? { state.withLock { $0.ingest } }
+    var relay: Relay? { state.withLock { $0.relay } }
+    var clock: any MonotonicClock { coordinator.monotonicClock }
+
+    // MARK: the end
 
     /// Marks the body as verified, which releases its last bytes to the readers.
     func succeed(size: Int64) {
         proven.fulfil(.success(size))
+        settled.fulfil(())
         state.withLock { $0.relay }?.finish(.success(()))
     }
 
-    /// Waits until the body is verified and the download has ended, and returns whether the store accepted it.
-    @discardableResult
+    /// Waits until the download has ended or is only passed on, and returns whether the store accepted the body.
     func waitForCommit() async throws -> Bool {
-        _ = try await proven.value().get()
         try await ended.value()
+        _ = try proven.current?.get()
         return try await coordinator.store.reference(request.name) != nil
     }
 
@@ -239,7 +233,8 @@ package final class Download: Sendable {
         if case .mismatch = failure { await partials.reject(of: self) }
         // The download that completes the body will check these parts.
         if let expected = request.expected {
-            coordinator.suspectParts.note(contributors.parts + arriving.drainSuspected(), of: expected)
+            coordinator.suspectParts.note(
+                contributors.parts + arriving.drainSuspected(), of: expected, now: clock.now)
         }
         let (ingest, relay, progress) = state.withLock { state in
             state.isClosed = true
@@ -247,7 +242,7 @@ package final class Download: Sendable {
         }
         head.fulfil(.failure(failure))
         proven.fulfil(.failure(failure))
-        relayed.fulfil(())
+        settled.fulfil(())
         progress?.fulfil(())
         relay?.finish(.failure(failure))
         if request.expected != nil, relay == nil, failure.leavesGoodBytes {
@@ -260,13 +255,16 @@ package final class Download: Sendable {
 
     /// Whether the download failed in a way that another attempt may avoid.
     var isWorthRestarting: Bool {
-        guard case .failure(let failure)? = proven.current else { return false }
-        return state.withLock { $0.plan.restarts(after: failure) }
+        switch proven.current {
+        case .failure(.bytesDiffer): true
+        case .failure(.mismatch): state.withLock { $0.plan.mayAvoidMismatch }
+        default: false
+        }
     }
 
     /// Whether the next download asks peers first. False after peers sent bad data.
     var successorPrefersNodes: Bool {
-        !isWorthRestarting || prefersNodes && !state.withLock { $0.plan.hasNodesBytes }
+        !isWorthRestarting || prefersNodes && !state.withLock { $0.plan.progress.hasNodesBytes }
     }
 
     /// Returns whether the download is closed and may still be saving bytes of `digest` for a successor.
@@ -291,85 +289,5 @@ package final class Download: Sendable {
         guard request.peers != nil, coordinator.peers != nil, !request.isStated else { return }
         let (ingest, isPrivate) = state.withLock { ($0.ingest, $0.isPrivate) }
         ingest?.offer(as: PartialOffer.Label(request.name, isPrivate ? .private : .public))
-    }
-
-    // MARK: readers
-
-    /// Subscribes a reader. Returns nil if the start of the body is no longer available, or if the download
-    /// has failed.
-    /// - Parameter name: the name under which the reader requested the body.
-    func subscribe(for name: ReferenceName, isPeer: Bool = false) -> Subscription? {
-        let (subscription, demand): (Subscription?, OneShot<Bool>?) = state.withLock { state in
-            guard !state.isClosed else { return (nil, nil) }
-            state.nextReader += 1
-            let id = state.nextReader
-            if let relay = state.relay, !relay.join(id, at: 0) { return (nil, nil) }
-            state.readers[id] = .some(nil)
-            if !Flow.isPrefetch { state.clients.insert(id) }
-            if !Flow.isPrefetch, isPeer { state.peers.insert(id) }
-            layerDemand.update { [state] in $0 = state.layerDemand }
-            flow.priority = state.clients.isEmpty ? .ahead : .client
-            if name != request.name, !state.otherNames.contains(name) { state.otherNames.append(name) }
-            return (Subscription(id: id, download: self), state.demand.take())
-        }
-        demand?.fulfil(true)
-        return subscription
-    }
-
-    /// A reader's subscription to a download. It ends when this object is released.
-    package final class Subscription: Sendable {
-        let id: UInt64
-        let download: Download
-
-        fileprivate init(id: UInt64, download: Download) {
-            self.id = id
-            self.download = download
-        }
-
-        deinit { download.leave(id) }
-    }
-
-    private func leave(_ id: UInt64) {
-        let (relay, whenLonely) = state.withLock { state in
-            state.readers[id] = nil
-            state.clients.remove(id)
-            state.peers.remove(id)
-            layerDemand.update { [state] in $0 = state.layerDemand }
-            if state.clients.isEmpty, !state.readers.isEmpty { flow.priority = .ahead }
-            return (state.relay, state.readers.isEmpty ? state.whenLonely : nil)
-        }
-        relay?.leave(id)
-        whenLonely?()
-    }
-
-    /// Records that a reader is now waiting at `position`. Only transfers from peers use this, to order their
-    /// pieces.
-    func moved(_ reader: UInt64, to position: Int64) {
-        guard coordinator.peers != nil else { return }
-        state.withLock { state in
-            if state.readers[reader] != nil { state.readers[reader] = position }
-        }
-    }
-
-    /// The lowest offset at which a reader is waiting; 0 if there is no reader.
-    var lowestPosition: Int64 { state.withLock { $0.readers.values.compactMap(\.self).min() ?? 0 } }
-
-    /// Returns the prefix of `range` that is known to belong to the same body as the bytes from `start`, or
-    /// nil if no byte is known to yet.
-    func confirmedPrefix(_ range: Range<Int64>, readFrom start: Int64) -> Range<Int64>? {
-        guard let end = state.withLock({ $0.plan.sureEnd }), start <= end, end < range.upperBound
-        else { return range }
-        return range.lowerBound < end ? range.lowerBound..<end : nil
-    }
-
-    /// Waits for the plan's next step, or for the end of the download.
-    func progress() async throws {
-        let progress: OneShot<Void>? = state.withLock { state in
-            guard !state.isClosed else { return nil }
-            let progress = state.progress ?? OneShot()
-            state.progress = progress
-            return progress
-        }
-        if let progress { try await progress.value() } else { _ = try await proven.value() }
     }
 }

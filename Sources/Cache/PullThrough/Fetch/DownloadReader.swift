@@ -13,6 +13,14 @@ package final class DownloadReader: BodyProducer {
         var subscription: Download.Subscription?
         /// The number of bytes to fetch next for this reader alone, if its range is open-ended.
         var stretch = DownloadReader.firstStretch
+        /// Reads the rest of the range from a download of its own, because the body cannot be stored.
+        var successor: DownloadReader?
+    }
+
+    private enum Step {
+        case send(BodyPart)
+        case end
+        case fetchAlone(Range<Int64>)
     }
 
     /// Clients that fetch a body in pieces request an open-ended range for each piece and then disconnect.
@@ -39,12 +47,14 @@ package final class DownloadReader: BodyProducer {
         end = range?.upperBound ?? head.total
         start = range?.lowerBound ?? 0
         isOpen = range.map { $0.upperBound == head.total } ?? false
-        holdback = Holdback(total: head.total)
+        // A range that is fetched alone is never verified.
+        holdback = Holdback(total: download.window == nil ? head.total : .max)
         location = Mutex(Location(position: range?.lowerBound ?? 0, subscription: subscription))
         download.moved(subscription.id, to: start)
     }
 
     package func next() async throws -> BodyPart? {
+        if let successor = location.withLock({ $0.successor }) { return try await successor.next() }
         let (position, reader) = location.withLock { ($0.position, $0.subscription?.id) }
         guard let reader, end.map({ position < $0 }) ?? true else {
             leave()
@@ -55,9 +65,13 @@ package final class DownloadReader: BodyProducer {
         // The ranges of one response share a subscription, and only one of them is read at a time.
         download.moved(reader, to: position)
         do {
-            guard let part = try await part(from: position, reader: reader) else {
+            let part: BodyPart
+            switch try await step(from: position, reader: reader) {
+            case .send(let next): part = next
+            case .end:
                 leave()
                 return nil
+            case .fetchAlone(let rest): return try await fetchAlone(rest, leaving: reader)
             }
             guard includesPrivate || !download.isPrivate else { throw FetchFailure.cancelled }
             let reached = location.withLock { location in
@@ -72,12 +86,15 @@ package final class DownloadReader: BodyProducer {
         }
     }
 
-    package func cancelled() { leave() }
+    package func cancelled() {
+        leave()
+        location.withLock { $0.successor }?.cancelled()
+    }
 
     /// Unsubscribes on behalf of a peer that will request the next part shortly.
     package func pause() {
-        download.state.withLock { $0.peerAsked = .now }
-        leave()
+        download.handle(.peerAsked)
+        cancelled()
     }
 
     private func leave() {
@@ -86,21 +103,32 @@ package final class DownloadReader: BodyProducer {
         _ = subscription
     }
 
-    private func part(from position: Int64, reader: UInt64) async throws -> BodyPart? {
+    /// Continues with a download that passes only the rest of the range on.
+    private func fetchAlone(_ rest: Range<Int64>, leaving reader: UInt64) async throws -> BodyPart? {
+        // The other ranges of the response share the subscription, and must not hold up the relay either.
+        download.leave(reader)
+        let subscription = download.coordinator.pass(rest, of: download, size: head.total)
+        let successor = DownloadReader(
+            subscription, head: head, range: rest, includesPrivate: includesPrivate)
+        let isCanceled = location.withLock { location in
+            location.successor = successor
+            return location.subscription == nil
+        }
+        if isCanceled { successor.cancelled() }
+        return try await successor.next()
+    }
+
+    private func step(from position: Int64, reader: UInt64) async throws -> Step {
+        if download.window != nil { _ = try await download.head.value().get() }
         while true {
             let (ingest, relay) = download.state.withLock { ($0.ingest, $0.relay) }
-            if let relay {
-                if let ingest, position < relay.base {
-                    return try await last(position..<min(end ?? .max, relay.base), of: ingest)
-                }
-                return try await relayed(relay, from: position, reader: reader)
-            }
+            if let relay { return try await step(from: position, of: relay, reader: reader) }
             guard let ingest else { throw FetchFailure.cancelled }
             switch download.proven.current {
             case .failure(let failure): throw failure
             case .success(let size):
                 let limit = min(end ?? size, size)
-                return position < limit ? try await last(position..<limit, of: ingest) : nil
+                return position < limit ? .send(try await last(position..<limit, of: ingest)) : .end
             case nil: break
             }
             do {
@@ -109,14 +137,14 @@ package final class DownloadReader: BodyProducer {
                         try await download.progress()
                         continue
                     }
-                    if range.upperBound == end { return try await last(range, of: ingest) }
-                    return .file(ingest.slice(range))
+                    if range.upperBound == end { return .send(try await last(range, of: ingest)) }
+                    return .send(.file(ingest.slice(range)))
                 }
                 // Only the last bytes are missing, or the upstream body has ended: wait for the verification.
-                _ = try await download.proven.value()
+                try await download.settled.value()
             } catch let error as StoreError where error.isRefusedWrite {
                 // The rest passes through memory as soon as the relay is set up.
-                try await download.relayed.value()
+                try await download.settled.value()
             } catch {
                 if case .failure(let failure) = download.proven.current { throw failure }
                 throw error
@@ -147,7 +175,7 @@ package final class DownloadReader: BodyProducer {
             let bound = download.isLazy(beyond: start) ? total : holdback.limit(contiguousEnd: total)
             let limit = min(end ?? total, bound)
             guard position < limit else {
-                download.wantAll()
+                download.handle(.wantsAll)
                 return nil
             }
             let stretch = isOpen ? location.withLock { $0.stretch } : limit
@@ -162,12 +190,24 @@ package final class DownloadReader: BodyProducer {
         return range.isEmpty ? nil : position..<range.upperBound - Holdback.limit
     }
 
-    private func relayed(_ relay: Relay, from position: Int64, reader: UInt64) async throws -> BodyPart? {
-        guard let bytes = try await relay.next(reader, from: position, holdback: holdback) else { return nil }
-        if let end, Int64(bytes.readableBytes) > end - position {
-            return bytes.getSlice(at: bytes.readerIndex, length: Int(end - position)).map(BodyPart.bytes)
+    private func step(from position: Int64, of relay: Relay, reader: UInt64) async throws -> Step {
+        if let ingest = download.ingest, position < relay.base, download.isSubscribed(reader) {
+            return .send(try await last(position..<min(end ?? .max, relay.base), of: ingest))
         }
-        return .bytes(bytes)
+        // Only a digest shows that a separate request returns bytes of the same body.
+        if let end, start > 0 || end != head.total, download.request.expected != nil, download.window == nil,
+            !relay.isVerified(from: position, for: reader)
+        {
+            return .fetchAlone(position..<end)
+        }
+        if download.isLazy { download.handle(.wantsAll) }
+        guard var bytes = try await relay.next(reader, from: position, holdback: holdback) else {
+            return .end
+        }
+        if let end, Int64(bytes.readableBytes) > end - position {
+            bytes.moveWriterIndex(to: bytes.readerIndex + Int(end - position))
+        }
+        return .send(.bytes(bytes))
     }
 }
 

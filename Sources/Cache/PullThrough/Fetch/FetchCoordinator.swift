@@ -23,8 +23,8 @@ public final class FetchCoordinator: Sendable {
     let deltas: (any LayerDeltas)?
     let secondTier: (any SecondTier)?
     package let meter: SourceMeter
-    /// The number of transfers from peers that a server might outpace.
-    let challenges = Atomic(0)
+    /// Sees each event of each download with its effects, in tests. It is called while the download is locked.
+    package let observer = Mutex<(@Sendable (PullPlan.Event, [PullPlan.Effect]) -> Void)?>(nil)
     package let copyHints: CopyHints
     package let outages: ZoneOutages
     /// When each recently pushed tag passed through this node on its way to the registry.
@@ -41,7 +41,7 @@ public final class FetchCoordinator: Sendable {
     private let downloads = Mutex<[DownloadKey: Download]>([:])
     /// The digests of finished downloads that peers knew only by their transfer ID.
     private let publishedFlights = Mutex(ExpiringCache<[UInt8], Digest>(limit: 256))
-    private let parkedFlights = Mutex<[OneShot<Bool>]>([])
+    private let parkedFlights = Mutex<[Download]>([])
 
     public convenience init(
         store: ChunkStore, policy: TransferPolicy = TransferPolicy(), clock: StoreClock = .system,
@@ -89,7 +89,7 @@ public final class FetchCoordinator: Sendable {
 
     /// Whether a download that is not parked will store this name.
     package func isDownloading(_ name: ReferenceName) -> Bool {
-        runningFlights.contains { $0.request.name == name && $0.state.withLock { $0.isWanted(.now) } }
+        runningFlights.contains { $0.request.name == name && $0.isWanted }
     }
 
     var runningFlights: [Download] { downloads.withLock { Array($0.values) } }
@@ -100,7 +100,7 @@ public final class FetchCoordinator: Sendable {
     }
 
     /// The number of transfers that are parked, waiting for a reader.
-    public var parkedCount: Int { parkedFlights.withLock { $0.count { $0.current == nil } } }
+    public var parkedCount: Int { parkedFlights.withLock { $0.count } }
 
     /// Opens a body: joins its download or starts one, and waits until the response can begin.
     ///
@@ -120,6 +120,7 @@ public final class FetchCoordinator: Sendable {
                 if let total = head.total, total <= Holdback.limit {
                     // The whole body is withheld until it is verified. Wait here, so that a failure yields an
                     // error status instead of an aborted response.
+                    subscription.download.handle(.wantsAll)
                     _ = try await subscription.download.proven.value().get()
                 }
                 if await subscription.download.failsWithPartials() {
@@ -151,14 +152,24 @@ public final class FetchCoordinator: Sendable {
             let download = Download(
                 request, coordinator: self, firstByte: firstByte, count: count,
                 prefersNodes: before?.successorPrefersNodes ?? true, predecessors: ending)
-            guard let subscription = download.subscribe(for: request.name) else {
-                preconditionFailure("a new flight has room")
-            }
+            let subscription = download.subscribeFirst()
             downloads[request.key] = download
             return (subscription, download)
         }
         if let download { launch(download) }
         return (subscription, download == nil)
+    }
+
+    /// Starts a download that passes one range of an unstorable body on to one reader. No other request joins it.
+    func pass(_ range: Range<Int64>, of whole: Download, size: Int64?) -> Download.Subscription {
+        var request = whole.originalRequest
+        request.size = size
+        return RequestChain.$current.withValue(whole.chain) {
+            let download = Download(request, coordinator: self, window: range)
+            let subscription = download.subscribeFirst()
+            launch(download)
+            return subscription
+        }
     }
 
     private func launch(_ download: Download, restarts: Int = 1) {
@@ -186,8 +197,9 @@ public final class FetchCoordinator: Sendable {
         let object = try await store.object(digest, comparedUpTo: policy.comparedFirst)
         guard let comparison = object?.comparison, policy.verificationTimeout > .zero else { return object }
         let outcome = OneShot<Bool>()
+        let deadline = monotonicClock.now + policy.verificationTimeout
         Task { outcome.fulfil(await comparison.passes()) }
-        guard (try? await outcome.value(within: policy.verificationTimeout)) != nil else { return object }
+        guard (try? await outcome.value(until: deadline, clock: monotonicClock)) != nil else { return object }
         // By now, an intact object is in memory and a corrupt one has been removed.
         return try await store.object(digest, comparedUpTo: policy.comparedFirst)
     }
@@ -253,11 +265,11 @@ public final class FetchCoordinator: Sendable {
     /// Remembers the digest of a finished download for a limited time.
     func notePublished(_ download: [UInt8], as digest: Digest) {
         guard peers != nil else { return }
-        publishedFlights.withLock { $0.set(digest, for: download, until: .now + .seconds(60)) }
+        publishedFlights.withLock { $0.set(digest, for: download, until: monotonicClock.now + .seconds(60)) }
     }
 
     func published(_ download: [UInt8]) -> Digest? {
-        publishedFlights.withLock { $0.value(for: download, now: .now) }
+        publishedFlights.withLock { $0.value(for: download, now: monotonicClock.now) }
     }
 
     /// Logs that content was served but could not be cached.
@@ -265,14 +277,14 @@ public final class FetchCoordinator: Sendable {
         logger.log(level: .ofUnstored(error), "serving \(name) without caching it: \(error)")
     }
 
-    /// Registers a parked transfer, and abandons the oldest one if there are too many.
-    func parked(_ download: OneShot<Bool>) {
-        let oldest: OneShot<Bool>? = parkedFlights.withLock { parked in
-            parked.removeAll { $0.current != nil }
-            parked.append(download)
+    /// Records whether a download is parked, and abandons the oldest one if there are too many.
+    func setParked(_ download: Download, _ isParked: Bool) {
+        let oldest: Download? = parkedFlights.withLock { parked in
+            parked.removeAll { $0 === download }
+            if isParked { parked.append(download) }
             return parked.count > policy.parkedAtMost ? parked.removeFirst() : nil
         }
-        oldest?.fulfil(false)
+        oldest?.handle(.displaced)
     }
 }
 
@@ -287,8 +299,8 @@ extension FetchCoordinator {
         case .failure(let failure): return failure
         case .success(.streaming(_, let subscription, _)):
             do {
-                try await subscription.download.waitForCommit()
-                return try await store.reference(request.name) == nil ? .notCached : nil
+                defer { withExtendedLifetime(subscription) {} }
+                return try await subscription.download.waitForCommit() ? nil : .notCached
             } catch {
                 return FetchFailure(error)
             }

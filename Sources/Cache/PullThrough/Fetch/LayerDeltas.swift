@@ -20,9 +20,6 @@ package enum DownloadDemand: Sendable {
 
 /// The part that deltas play in one download.
 package protocol LayerTransfer: Sendable {
-    /// The request's sources, which now yield the same bytes from a delta where that is possible.
-    var sources: [Fallback<any BodySource>] { get }
-
     /// Whether a delta supplies the bytes, or is about to.
     var isRebuilding: Bool { get }
     /// Whether much less than the body is likely to cross the link.
@@ -40,8 +37,20 @@ package protocol LayerTransfer: Sendable {
     /// Names the bytes that have arrived so far, whose chunks need not be fetched again.
     func note(partial: Ingest?)
 
-    /// Completes a blob that peers have, from a delta where that is sooner, and with their plain bytes otherwise.
-    func fill(_ ingest: Ingest, from supply: PeerSupply) async throws
+    /// Requests the rest of the body from a parent or an upstream, as a delta where that is possible.
+    /// - Parameters:
+    ///   - gapEnd: where the response ends if no delta is used.
+    ///   - validator: see `BodySource.open`.
+    func open(_ source: any BodySource, from offset: Int64, gapEnd: Int64?, validator: String?)
+        async throws(UpstreamFailure) -> SourceAnswer
+
+    /// Returns whether it can be worth asking peers for a delta. It sends nothing.
+    func mayRebuild(from peers: OfferingPeers) -> Bool
+
+    /// Looks for bases, and asks the peers for a delta or missing chunks. Returns nil if there are none.
+    /// - Throws: if no sender could be reached.
+    func negotiate(with peers: OfferingPeers, having ingest: Ingest) async throws(UpstreamFailure)
+        -> (any DeltaSupply)?
 
     /// Stops all work.
     func end() async
@@ -51,6 +60,16 @@ extension LayerTransfer {
     package var firstByteTimeout: Duration { .zero }
 
     package func waitsForCommit(of name: ReferenceName, size: Int64) -> Bool { false }
+}
+
+/// Rebuilds a body from a delta or from missing chunks. `run` also returns when the delta turns out to be useless.
+package protocol DeltaSupply: ByteSupply {
+    var status: DeltaProgress { get async }
+
+    func handle(_ command: DeltaCommand) async
+
+    /// Ends this use of the delta. An interrupted one can be continued by the next.
+    func close(_ ending: Reception.Ending, isComplete: Bool) async
 }
 
 /// The reason why a layer crossed the WAN whole.

@@ -1,5 +1,6 @@
 import FetchPlanning
 import PeerExchange
+import Upstream
 
 /// Reports the bytes of a server's response to the node's `SourceMeter`, until it is released.
 final class MeteredResponse {
@@ -10,12 +11,10 @@ final class MeteredResponse {
     /// The sizes of a preloaded delta, and of the body that it rebuilds.
     private var delta: (size: Int64, total: Int64)?
 
-    /// - Parameter asked: when the request was sent.
-    init(of server: String, asked: ContinuousClock.Instant, in download: Download) {
-        (self.download, self.server) = (download, .server(server))
-        if download.layer?.isRebuilding != true {
-            download.coordinator.meter.noteResponse(of: self.server, after: .now - asked)
-        }
+    init(of server: String, _ metadata: UpstreamMetadata, in download: Download) {
+        self.download = download
+        self.server = .server(server)
+        if let size = metadata.deltaSize, let total = metadata.total { delta = (size, total) }
     }
 
     deinit {
@@ -26,13 +25,10 @@ final class MeteredResponse {
         }
     }
 
-    /// Records that the response is rebuilt on this node, so that only `size` bytes have crossed the link.
-    func noteDelta(size: Int64, total: Int64) { delta = (size, total) }
-
     /// - Parameter isPaced: whether the node reads more slowly than the link delivers.
     func received(_ count: Int, isPaced: Bool) {
         bytes += Int64(count)
-        // The output of a delta, and a transfer that yields, do not show the link.
+        // Bytes that share the link with a delta, and a transfer that yields, do not show the link.
         guard !isPaced, download.flow.priority != .ahead, download.layer?.isRebuilding != true else {
             request = nil
             return

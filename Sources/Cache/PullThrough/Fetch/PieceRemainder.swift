@@ -49,10 +49,16 @@ final class PieceRemainder: UpstreamBody {
     }
 
     /// Requests the first gap from a source.
-    func open(at source: any BodySource) async throws(UpstreamFailure) -> UpstreamResponse {
+    /// - Returns: nil if the source sends a delta, which rebuilds the whole piece.
+    func open(with opener: SourceOpener) async throws(UpstreamFailure) -> SourceAnswer? {
         guard let gap = state.withLock({ $0.piece?.gaps.first }) else { throw .cancelled }
-        let answer = try await source.rest(
-            from: gap.lowerBound, to: gap.upperBound, validator: nil, isGap: true)
+        let source = opener.source
+        let answer = try await opener.rest(from: gap.lowerBound, gapEnd: gap.upperBound)
+        guard answer.delta == nil else {
+            answer.body?.cancel()
+            cancel()
+            return nil
+        }
         // The source ignores ranges and sends the whole body.
         guard answer.metadata.offset == gap.lowerBound else {
             cancel()
@@ -64,7 +70,7 @@ final class PieceRemainder: UpstreamBody {
         }
         var metadata = answer.metadata
         (metadata.offset, metadata.length) = (offset, nil)
-        return UpstreamResponse(metadata: metadata, body: self)
+        return SourceAnswer(UpstreamResponse(metadata: metadata, body: self))
     }
 
     func next() async throws(UpstreamFailure) -> ByteBuffer? {
@@ -95,10 +101,9 @@ final class PieceRemainder: UpstreamBody {
     /// Replaces the current response by one for `gap`.
     private func request(_ gap: Range<Int64>, from source: any BodySource) async throws(UpstreamFailure) {
         state.withLock { $0.body.take() }?.cancel()
-        let answer = try await source.rest(
-            from: gap.lowerBound, to: gap.upperBound, validator: nil, isGap: true)
+        let answer = try await SourceOpener(source).rest(from: gap.lowerBound, gapEnd: gap.upperBound)
         guard answer.metadata.offset == gap.lowerBound else {
-            answer.body.cancel()
+            answer.body?.cancel()
             throw .cutShort(upstream: source.name, received: 0, expected: answer.metadata.total)
         }
         state.withLock { state in
@@ -151,7 +156,7 @@ final class PieceRemainder: UpstreamBody {
     private func note(_ piece: PartialPiece, arrived count: Int64) {
         download.arriving.add(count)
         download.arriving.hold(piece)
-        download.state.withLock { $0.plan.holdsBack(upTo: piece.contiguousEnd) }
+        download.handle(.heldBack(upTo: piece.contiguousEnd))
     }
 
     /// Cancels the body and saves the partial piece.

@@ -20,7 +20,7 @@ struct ReceivedParts {
     /// - Returns: nil if its response cannot be combined with bytes from peers.
     init?(of download: Download, _ ingest: Ingest?, before attempt: SourcePlan.Attempt) {
         guard let expected = download.request.expected, download.prefersNodes, attempt.to == nil,
-            attempt.from == ingest?.contiguousEnd ?? 0, download.state.withLock({ $0.relay == nil }),
+            attempt.from == ingest?.contiguousEnd ?? 0, download.relay == nil,
             let pieces = download.coordinator.peers?.begunPieces
         else { return nil }
         (self.download, self.ingest, offset) = (download, ingest, attempt.from)

@@ -49,6 +49,14 @@ package final class Relay: Sendable {
         }
     }
 
+    /// Returns whether the body is verified, and the reader can still get its bytes from `offset`.
+    func isVerified(from offset: Int64, for reader: UInt64) -> Bool {
+        state.withLock { state in
+            guard case .success = state.end else { return false }
+            return state.readers[reader] != nil && offset >= state.start
+        }
+    }
+
     func leave(_ reader: UInt64) {
         update { state in
             state.readers[reader] = nil

@@ -1,114 +1,258 @@
 import ChunkStore
 import FetchPlanning
-import Gossip
-import NIOCore
 import PeerExchange
 import Support
 import Upstream
 
-/// Performs the steps of a download's plan: writes bytes from peers and sources into the store, then
-/// publishes the body.
-struct Transfer {
+/// Performs the effects of a download's plan, in their order. Work that takes time runs in a task, which reports its
+/// outcome to the plan as an event. The driver itself decides nothing.
+actor Transfer {
     let download: Download
-    let feed: VerifierFeed
-    /// The body's size as known when the readers were admitted.
-    var total: Int64?
-    var ingest: Ingest?
-    var relay: Relay?
-    /// The relayed bytes, held for a neighbor.
-    var unstored: UnstoredBody?
-    /// The reason why the disk accepts no more writes.
-    var refusal = StoreError.noSpace
-    var nodes: (any PeerBody)?
-    /// The response of the last source tried, and its bytes that are not processed yet.
-    var answer: UpstreamResponse?
-    var pending: ByteBuffer?
-    var metered: MeteredResponse?
-    /// The requested end of that response, if it only fills a gap.
-    var gapEnd: Int64?
+    let sink: DownloadSink
+
+    /// The peers and the response of the last offers.
+    var peers: (any PeerBody)?
+    var stream: StreamSupply?
+    /// The supplies of the current offer.
+    var plain: (any ByteSupply)?
+    var delta: (any DeltaSupply)?
+    var receivingSince: ContinuousClock.Instant
     /// The source that was unreachable in the last attempt to resume.
     var unreachable: (source: Int, failure: UpstreamFailure)?
-    /// The current origin of the bytes.
-    var trafficSource = Origin.upstream("")
-    /// Held while bytes come from outside the zone, so that peers wait for this node.
-    var lease: (any PeerLease)?
-    /// The members of other zones that this node has followed until they failed or were outpaced.
-    var abandoned: Set<NodeID> = []
     /// The peers that gossip has named as holders so far.
     var knownHolders: Set<SourceID> = []
-    /// Whether this transfer has waited for gossip to announce a neighbor's copy.
-    var hasAwaitedCopy = false
+    /// The neighbor to which this node has handed the body over; `.some(nil)` if the transfer has waited in vain.
+    var taker: PeerName??
 
-    /// - Parameter remains: the partial download left by an earlier transfer.
-    init(_ download: Download, _ feed: VerifierFeed, _ remains: Ingest?) {
-        (self.download, self.feed, ingest) = (download, feed, remains)
-        if remains != nil { download.contributors.add("an earlier transfer") }
+    private var supplies: [Reception.Supply: Task<Void, Never>] = [:]
+    private var ranges: [Range<Int64>: Task<Void, Never>] = [:]
+    private var trial: Task<Void, Never>?
+    private var timer: Task<Void, Never>?
+    /// The error behind `PullPlan.End.broken`.
+    private var fatal: (any Error)?
+
+    init(_ download: Download, _ feed: VerifierFeed) {
+        self.download = download
+        sink = DownloadSink(of: download, feed: feed)
+        receivingSince = download.clock.now
     }
 
-    var coordinator: FetchCoordinator { download.coordinator }
-    var request: FetchRequest { download.request }
+    nonisolated var coordinator: FetchCoordinator { download.coordinator }
+    nonisolated var request: FetchRequest { download.request }
 
-    mutating func run() async throws {
+    /// Returns when the body is committed.
+    func run() async throws {
         defer {
-            relinquish()
-            unstored?.release()
+            sink.endHandover()
+            download.lease.replace(with: nil)
         }
-        var event = PullPlan.Event.start(contiguousEnd: ingest?.contiguousEnd, size: ingest?.size)
-        while true {
-            switch download.next(event) {
-            case .askNodes(let localZoneFailed): event = await askNodes(localZoneFailed)
-            case .fetchFromNodes where relay != nil: event = try await relayFromNodes()
-            case .fetchFromNodes: event = await fetchFromNodes()
-            case .ask(let attempt):
-                event = await open(attempt)
-                if case .failed = event, await findLateHolders() {
-                    download.state.withLock { $0.plan.noteLateHolder() }
-                }
-            case .begin(let size): event = try await begin(size)
-            case .compare(let end): event = try await compare(upTo: end)
-            case .read(let range): event = try await read(range)
-            case .switchToRelay(let offset):
-                try await switchToRelay(from: offset)
-                event = .done
-            case .drop:
-                download.state.withLock { $0.ingest = nil }
-                await ingest.take()?.abandon()
-                event = .done
-            case .waitForSlot(let pause):
-                relinquish()
-                lease = nil
-                fallthrough
-            case .wait(let pause):
-                // The download's own task is never canceled.
-                try? await Task.sleep(for: pause)
-                event = .done
-            case .waitForDemand(let timeout):
-                relinquish()
-                event = await download.waitForDemand(for: timeout) ? .done : .timedOut
-            case .finish(let size): return try await finish(size)
-            case .giveUp(let end): throw failure(end)
+        let remains = sink.file
+        if remains != nil { download.contributors.add("an earlier transfer") }
+        download.handle(.start(contiguousEnd: remains?.contiguousEnd, size: remains?.size))
+        for await effect in download.effects {
+            switch effect {
+            case .finish(let size):
+                await stopAll()
+                return try await sink.finish(size, signer: peers?.peer)
+            case .giveUp(let end):
+                await stopAll()
+                throw failure(end)
+            default: await perform(effect)
             }
         }
+        throw FetchFailure.cancelled
     }
 
-    /// Closes the current response.
-    mutating func relinquish() {
-        answer?.body.cancel()
-        (answer, pending, gapEnd, metered) = (nil, nil, nil, nil)
+    private func perform(_ effect: PullPlan.Effect) async {
+        switch effect {
+        case .askNodes(let localZoneFailed): report { await $0.askNodes(localZoneFailed) }
+        case .ask(let attempt): report { await $0.ask(attempt) }
+        case .begin(let size): report { try await $0.begin(size) }
+        case .compare(let end): report { try await $0.compare(upTo: end) }
+        case .drop: report { await $0.drop() }
+        case .findPartial: report { await $0.findPartial() }
+
+        case .receive(let offer, let offset): receive(offer, from: offset)
+        case .start(let supply): supplies[supply] = Task { await run(supply) }
+        case .stop(let supply): supplies[supply]?.cancel()
+        case .steerDelta(let command): await delta?.handle(command)
+        case .measure(let server, let count, let isShared):
+            trial = Task { await measure(server, count: count, isShared: isShared) }
+        case .close(let ending): await close(ending)
+
+        case .fetchRange(let range): ranges[range] = Task { await fetch(range) }
+        case .stopRange(let range): ranges[range]?.cancel()
+
+        case .closeSource: await closeSource()
+        case .releaseLease: download.lease.replace(with: nil)
+        case .leaveBusyHolders:
+            coordinator.logger.notice(
+                "the peers that have \(request.name) stay busy; asking other sources too")
+        case .setParked(let isParked): coordinator.setParked(download, isParked)
+        case .setTimer(let deadline): setTimer(deadline)
+        case .finish, .giveUp: break
+        }
     }
 
-    private func failure(_ end: PullPlan.End) -> FetchFailure {
+    /// Runs work in a task, and passes its outcome to the plan.
+    private func report(_ work: @escaping @Sendable (isolated Transfer) async throws -> PullPlan.Event) {
+        Task {
+            do { download.handle(try await work(self)) } catch {
+                fatal = error
+                download.handle(.broke)
+            }
+            // The plan knows of a lease only from this outcome.
+            download.lease.reportLoss(to: download)
+        }
+    }
+
+    private func setTimer(_ deadline: ContinuousClock.Instant?) {
+        timer.take()?.cancel()
+        guard let deadline else { return }
+        timer = Task {
+            // Unlike a sleep, this wait frees its memory when it is canceled.
+            try? await OneShot<Void>().value(until: deadline, clock: download.clock)
+            if !Task.isCancelled { download.handle(.timerFired(await measurements())) }
+        }
+    }
+
+    private func stopAll() async {
+        for task in [timer, trial].compactMap(\.self) + supplies.values + ranges.values { task.cancel() }
+        coordinator.setParked(download, false)
+        await closeSource()
+    }
+
+    // MARK: the sink
+
+    private func begin(_ size: Int64?) async throws -> PullPlan.Event {
+        let (offer, offset) = download.state.withLock { ($0.plan.offer, $0.plan.progress.offset) }
+        return .begun(isAdmitted: try await sink.begin(size: size, from: sender(of: offer), at: offset))
+    }
+
+    private func drop() async -> PullPlan.Event {
+        await download.state.withLock { $0.ingest.take() }?.abandon()
+        return .dropped
+    }
+
+    private func sender(of offer: SupplyOffer?) -> DownloadSink.Sender {
+        var sender = DownloadSink.Sender()
+        switch offer {
+        case .server(let server):
+            sender.origin = .upstream(server.name)
+            sender.isPrivate = stream?.metadata.authenticated ?? true
+        case .peers:
+            guard let peers else { break }
+            sender.origin = peers.peer.origin
+            sender.isPrivate = request.isPrivate(peers.metadata)
+            sender.writesAnywhere = true
+            sender.mayRelay = canRelay(from: peers)
+            sender.isInZone = peers.remoteHolder == nil
+        case .partial, nil:
+            sender = sink.sender
+            sender.writesAnywhere = true
+        }
+        return sender
+    }
+
+    // MARK: supplies
+
+    private func receive(_ offer: SupplyOffer, from offset: Int64) {
+        sink.expect(sender(of: offer), from: offset)
+        receivingSince = download.clock.now
+        switch offer {
+        case .server: plain = stream
+        case .peers: plain = peers.map { PieceSupply(peers: $0, download: download) }
+        case .partial: break
+        }
+    }
+
+    private func run(_ supply: Reception.Supply) async {
+        var outcome = Reception.Outcome.exhausted
+        do {
+            switch supply {
+            case .plain: try await plain?.run(into: sink)
+            case .delta: try await delta?.run(into: sink)
+            case .negotiation: outcome = try await negotiateDelta()
+            }
+        } catch {
+            outcome = self.outcome(of: error)
+        }
+        download.handle(.supplyEnded(supply, outcome, sink.extent))
+    }
+
+    private func outcome(of error: any Error) -> Reception.Outcome {
+        if error is DownloadSink.BytesDiffer { return .differs }
+        let isOfSender = error is UpstreamFailure || error is PeerTransferFailure
+        if Task.isCancelled, isOfSender || error is CancellationError { return .stopped }
+        // An error of the store while peers write to it may be theirs, as with a wrong size.
+        guard isOfSender || sink.sender.writesAnywhere && sink.file != nil else {
+            fatal = error
+            return .broken
+        }
+        if sink.sender.writesAnywhere {
+            coordinator.logger.notice(
+                "failed to fetch \(request.name) at byte \(sink.position): \(sink.sender.origin.text): \(error)"
+            )
+        }
+        return (error as? UpstreamFailure).map { .failed($0) }
+            ?? .peersFailed(isBusy: error as? PeerTransferFailure == .busy)
+    }
+
+    private func close(_ ending: Reception.Ending) async {
+        trial.take()?.cancel()
+        supplies = [:]
+        plain = nil
+        let position = sink.position
+        await delta.take()?.close(ending, isComplete: position == sink.total)
+        await closeSource()
+        switch ending {
+        case .failed(let failure):
+            coordinator.logger.notice("failed to fetch \(request.name) at byte \(position): \(failure)")
+        case .outpaced(let peers, let rival) where rival.id.node == nil:
+            download.changeChoice { $0.outpaced = (peers, rival) }
+        default: break
+        }
+        coordinator.logger.debug(
+            "stopped receiving \(request.name) from \(sink.sender.origin.text) at byte \(position): \(ending)"
+        )
+    }
+
+    private func fetch(_ range: Range<Int64>) async {
+        var hasFailed = true
+        do {
+            if let sources = download.state.withLock({ $0.plan.rangeSources }) {
+                try await RangeSupply(download: download, range: range, sources: sources).run(into: sink)
+                hasFailed = false
+            }
+        } catch _ where Task.isCancelled {
+            hasFailed = false
+        } catch {
+            coordinator.logger.notice(
+                "failed to fetch \(request.name), bytes \(range): \(FetchFailure(error))")
+        }
+        ranges[range] = nil
+        download.handle(.rangeEnded(range, hasFailed: hasFailed))
+    }
+
+    // MARK: the end
+
+    private func failure(_ end: PullPlan.End) -> any Error {
         switch end {
         case .failed(let failure): return FetchFailure(failure)
-        case .busy(let failure): return failure == .cancelled ? .cancelled : .holdersBusy(failure)
-        case .unwanted: return .cancelled
+        case .busy(let failure): return failure == .cancelled ? FetchFailure.cancelled : .holdersBusy(failure)
+        case .unwanted: return FetchFailure.cancelled
+        case .broken: return fatal ?? FetchFailure.cancelled
+        case .unexpected(let event, let state):
+            coordinator.logger.error(
+                "the download of \(request.name) failed, because the event \(event) occurred in the state \(state); please report this bug"
+            )
+            return FetchFailure.cancelled
         case .contradicted(let source, let offset):
             download.suspect()
             let other = request.sources[source].member.name
-            return .bytesDiffer(
+            return FetchFailure.bytesDiffer(
                 first: download.contributors.names.last { $0 != other } ?? "an earlier response",
-                second: other,
-                at: offset)
+                second: other, at: offset)
         }
     }
 }

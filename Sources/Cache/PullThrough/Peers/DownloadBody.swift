@@ -14,13 +14,12 @@ final class DownloadBody: LocalBody {
 
     /// Returns nil if the download accepts no more readers, or if its bytes are only relayed through memory.
     init?(_ download: Download, head: BodyHead) {
-        download.state.withLock { $0.plan.wantAll() }
-        guard let subscription = download.subscribe(for: download.request.name, isPeer: true),
-            let ingest = download.state.withLock({ state -> Ingest? in
-                state.peerAsked = .now
-                return state.relay == nil ? state.ingest : nil
-            })
+        guard download.relay == nil,
+            let subscription = download.subscribe(for: download.request.name, isPeer: true)
         else { return nil }
+        download.handle(.peerAsked)
+        download.handle(.wantsAll)
+        guard let ingest = download.state.withLock({ $0.relay == nil ? $0.ingest : nil }) else { return nil }
         self.subscription = subscription
         self.ingest = ingest
         let expected = download.request.expected
@@ -71,9 +70,10 @@ final class DownloadBody: LocalBody {
     func waitForMore(than count: Int64, within timeout: Duration) async {
         guard ingest.presentCount <= count, !isComplete else { return }
         let (ingest, contiguousEnd) = (ingest, ingest.contiguousEnd)
+        let clock = subscription.download.clock
         await withTaskGroup(of: Void.self) { group in
             group.addTask { _ = try? await ingest.available(contiguousEnd..<contiguousEnd + 1) }
-            group.addTask { try? await Task.sleep(for: timeout) }
+            group.addTask { try? await clock.sleep(for: timeout) }
             await group.next()
             group.cancelAll()
         }

@@ -5,14 +5,14 @@ import Upstream
 
 /// An event, and the step that follows it.
 struct PullPlanLine {
-    let event: PullPlan.Event
-    let step: PullPlan.Step
+    let event: SteppedPlan.Outcome
+    let step: SteppedPlan.Step
     var isWanted = true
     /// Since the line before.
     var after = Duration.zero
 
     init(
-        _ event: PullPlan.Event, _ step: PullPlan.Step, isWanted: Bool = true, after: Duration = .zero
+        _ event: SteppedPlan.Outcome, _ step: SteppedPlan.Step, isWanted: Bool = true, after: Duration = .zero
     ) {
         (self.event, self.step, self.isWanted, self.after) = (event, step, isWanted, after)
     }
@@ -21,12 +21,9 @@ struct PullPlanLine {
 /// For suites that tell in lines what a plan does: what happens on the left, what follows on the right.
 protocol PullPlanScript {}
 
-private let beginning = ContinuousClock.now
-
 extension PullPlanScript {
     static var mebi: Int64 { 1 << 20 }
     static var cut: UpstreamFailure { .cutShort(upstream: "a", received: 1, expected: 9) }
-    static var start: ContinuousClock.Instant { beginning }
 
     static var module: PullPlan.Body { PullPlan.Body() }
     static var layer: PullPlan.Body { with(module) { $0.isDigestNamed = true } }
@@ -52,14 +49,12 @@ extension PullPlanScript {
     func play(
         _ body: PullPlan.Body, pauses: [Duration] = [], _ lines: [PullPlanLine],
         location: SourceLocation = #_sourceLocation
-    ) -> PullPlan {
+    ) -> SteppedPlan {
         var policy = TransferPolicy()
         policy.retryPauses = pauses
-        var plan = PullPlan(body, policy: policy)
-        var now = Self.start
+        var plan = SteppedPlan(body, policy: policy)
         for (number, line) in lines.enumerated() {
-            now += line.after
-            let step = plan.next(line.event, isWanted: line.isWanted, now: now)
+            let step = plan.next(line.event, isWanted: line.isWanted, after: line.after)
             #expect(step == line.step, "line \(number + 1)", sourceLocation: location)
             guard step == line.step else { break }
         }

@@ -34,7 +34,7 @@ private struct PullWalk {
 
     private let seed: UInt64
     private var random: SeededRandom
-    private var plan: PullPlan
+    private var plan: SteppedPlan
     private let isDigestNamed: Bool
     private var sources: [Source]
     /// The build that each part came from.
@@ -62,34 +62,37 @@ private struct PullWalk {
         body.asksNodesLast = .random(in: 0..<4, using: &random) == 0
         body.fillLimit = .random(in: 0...2 * Self.size, using: &random)
         body.firstByte = max(0, .random(in: -Self.size..<Self.size, using: &random))
-        plan = PullPlan(body)
+        plan = SteppedPlan(body)
         (self.seed, self.random, self.isDigestNamed) = (seed, random, isDigestNamed)
     }
 
     /// - Returns: whether the body came to its end.
     mutating func run() -> Bool {
-        var now = ContinuousClock.now
-        var event = PullPlan.Event.start()
+        var event = SteppedPlan.Outcome.start()
         for _ in 0..<5000 {
-            now += .milliseconds(10)
-            if happens(1, in: 10) { want(at: now) }
-            switch plan.next(event, isWanted: !happens(1, in: 20), now: now) {
+            _ = plan.next(event, isWanted: !happens(1, in: 20), after: .milliseconds(10))
+            if happens(1, in: 10) { want() }
+            switch plan.step {
             case .askNodes: event = askNodes()
             case .fetchFromNodes: event = fetchFromNodes()
             case .ask(let ask): event = open(ask)
-            case .begin: event = happens(1, in: 20) ? .refused : .done
+            case .begin:
+                isPassedOn = happens(1, in: 20)
+                event = isPassedOn ? .refused : .done
             case .compare(let end): event = compare(upTo: Int(end / Self.part))
             case .read(let range): event = read(at: range.lowerBound)
-            case .switchToRelay: (isPassedOn, event) = (true, .done)
             case .wait, .waitForSlot, .drop: event = .done
             case .waitForDemand: event = happens(1, in: 3) ? .timedOut : .done
             case .finish(let size):
                 #expect(size == Self.size && !parts.contains(nil), "a part is missing: seed \(seed)")
                 #expect(Set(parts).count == 1, "it is of two builds: seed \(seed)")
                 return true
+            case .giveUp(.unexpected(let kind, let state)):
+                Issue.record("\(kind) in \(state): seed \(seed)")
+                return false
             case .giveUp: return false
             }
-            let sure = min(front, plan.sureEnd.map { Int($0 / Self.part) } ?? front)
+            let sure = min(front, plan.plan.sureEnd.map { Int($0 / Self.part) } ?? front)
             #expect(Set(parts[..<sure]).count <= 1, "readers get two builds: seed \(seed)")
         }
         Issue.record("it goes on for ever: seed \(seed)")
@@ -104,7 +107,8 @@ private struct PullWalk {
 
     // MARK: nodes
 
-    private mutating func askNodes() -> PullPlan.Event {
+    private mutating func askNodes() -> SteppedPlan.Outcome {
+        if happens(1, in: 10) { return .passedOver(isLeased: happens(1, in: 2)) }
         guard happens(1, in: 2) else {
             return .notOffered(isLeased: happens(1, in: 2), isBusy: happens(1, in: 4))
         }
@@ -112,17 +116,21 @@ private struct PullWalk {
         return .offered(size: Self.size, digest: happens(1, in: 2) ? Digest(of: [UInt8(node)]) : nil)
     }
 
-    private mutating func fetchFromNodes() -> PullPlan.Event {
-        let missing = parts.indices.filter { parts[$0] == nil }.shuffled(using: &random)
+    private mutating func fetchFromNodes() -> SteppedPlan.Outcome {
+        var missing = parts.indices.filter { parts[$0] == nil }
+        if !isPassedOn { missing.shuffle(using: &random) }
         let brought = missing.prefix(max(0, .random(in: -20...Self.count, using: &random)))
         for part in brought { parts[part] = node }
+        if happens(1, in: 6) {
+            return .outpaced(contiguousEnd: Int64(front) * Self.part, gained: !brought.isEmpty)
+        }
         return .stopped(
             contiguousEnd: Int64(front) * Self.part, gained: !brought.isEmpty, isBusy: happens(1, in: 8))
     }
 
     // MARK: sources
 
-    private mutating func open(_ ask: SourcePlan.Attempt) -> PullPlan.Event {
+    private mutating func open(_ ask: SourcePlan.Attempt) -> SteppedPlan.Outcome {
         if happens(1, in: 4) {
             return .failed(
                 .refused(UpstreamErrorResponse(upstream: "a", status: happens(1, in: 2) ? 404 : 503)))
@@ -135,7 +143,7 @@ private struct PullWalk {
         return .answered(offset: start, total: Self.size, validator: source.validator)
     }
 
-    private mutating func compare(upTo end: Int) -> PullPlan.Event {
+    private mutating func compare(upTo end: Int) -> SteppedPlan.Outcome {
         if happens(1, in: 6) { return .failed(Self.cut) }
         guard parts[..<end].allSatisfy({ $0 == answer.build }) else { return .differs }
         answer.next = end
@@ -143,11 +151,14 @@ private struct PullWalk {
         return .answered(offset: Int64(end) * Self.part, validator: validator)
     }
 
-    private mutating func read(at offset: Int64) -> PullPlan.Event {
+    private mutating func read(at offset: Int64) -> SteppedPlan.Outcome {
         #expect(Int64(answer.next) * Self.part == offset, "bytes are put elsewhere: seed \(seed)")
         if answer.next == parts.count { return .ended }
         if happens(1, in: 8) { return .failed(Self.cut) }
-        if !isPassedOn, happens(1, in: 60) { return .refused }
+        if !isPassedOn, happens(1, in: 60) {
+            isPassedOn = true
+            return .refused
+        }
         if let cached = parts[answer.next], cached != answer.build { return .differs }
         parts[answer.next] = answer.build
         answer.next += 1
@@ -157,21 +168,24 @@ private struct PullWalk {
     }
 
     /// A reader wants a part that is not there.
-    private mutating func want(at now: ContinuousClock.Instant) {
+    private mutating func want() {
         let wanted = Int.random(in: 0..<parts.count, using: &random)
         let range = Int64(wanted) * Self.part..<Int64(wanted + 1) * Self.part
-        guard !isPassedOn, parts[wanted] == nil, var source = plan.want(range, now: now) else { return }
+        guard parts[wanted] == nil, var source = plan.plan.rangeSources,
+            plan.handle(.wantsRange(range)).contains(.fetchRange(range))
+        else { return }
         let front = answer
         defer { answer = front }
-        while case .ask(let ask) = source.next(from: range.lowerBound, now: now) {
+        while case .ask(let ask) = source.next(from: range.lowerBound, now: plan.now) {
             switch open(ask) {
             case .answered(range.lowerBound, _, let validator) where source.accepts(validator):
                 parts[wanted] = answer.build
-                return plan.ended(range, failed: false)
+                plan.handle(.rangeEnded(range, hasFailed: false))
+                return
             case .failed(let failure): source.failed(failure)
             default: source.differs()
             }
         }
-        plan.ended(range, failed: true)
+        plan.handle(.rangeEnded(range, hasFailed: true))
     }
 }

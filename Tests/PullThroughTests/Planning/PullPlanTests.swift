@@ -58,7 +58,7 @@ import Upstream
     @Test func neverAppendsMismatchedBytes() {
         let size = 1000 * Self.mebi
         let broken = [Line(.failed(Self.cut), .ask(.init(0, from: 1, validator: "v")))]
-        let givenUp = PullPlan.Step.giveUp(.contradicted(by: 0, at: 1))
+        let givenUp = SteppedPlan.Step.giveUp(.contradicted(by: 0, at: 1))
         // A part of another build, another length, other bytes from the beginning.
         play(
             Self.module,
@@ -124,8 +124,8 @@ import Upstream
             Line(.start(), .ask(.init(0))), Line(.answered(total: total), .begin(size: total)),
             Line(.done, .read(0..<total)),
         ]
-        let left = PullPlan.Event.received(end: received)
-        let next = PullPlan.Step.read(received..<total)
+        let left = SteppedPlan.Outcome.received(end: received)
+        let next = SteppedPlan.Step.read(received..<total)
         play(
             Self.module,
             lines + [Line(left, continues ? next : .waitForDemand(.seconds(600)), isWanted: false)])
@@ -138,7 +138,7 @@ import Upstream
         let size = Int64.max
         let plan = play(
             Self.layer, [Line(.start(), .ask(.init(0))), Line(.answered(total: size), .begin(size: size))])
-        #expect(!plan.continuesWithoutReaders(received: 1))
+        #expect(!plan.plan.continuesWithoutReaders(received: 1))
     }
 
     @Test func aModuleWaitsForAReaderForAWhile() {
@@ -159,8 +159,7 @@ import Upstream
             [Line(.start(), .askNodes()), Line(.notOffered(isLeased: false), .ask(.init(0)))]
                 + reading().dropFirst()
                 + [
-                    Line(.refused, .switchToRelay(from: 1)), Line(.done, .read(1..<size)),
-                    Line(.received(end: 2), .read(2..<size)),
+                    Line(.refused, .read(1..<size)), Line(.received(end: 2), .read(2..<size)),
                     Line(.failed(Self.cut), .ask(.init(0, from: 2))),
                     Line(.answered(offset: 2, total: size), .read(2..<size)),
                     Line(.received(end: 3), .giveUp(.unwanted), isWanted: false),
@@ -169,7 +168,7 @@ import Upstream
         play(
             Self.module,
             reading() + [
-                Line(.refused, .switchToRelay(from: 1)), Line(.done, .read(1..<size)),
+                Line(.refused, .read(1..<size)),
                 Line(.failed(Self.cut), .giveUp(.failed(Self.cut))),
             ])
     }
@@ -181,8 +180,7 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             offered + [
-                Line(.refusedFromNodes(contiguousEnd: 0), .switchToRelay(from: 0)),
-                Line(.done, .fetchFromNodes),
+                Line(.refused, .fetchFromNodes),
                 Line(.stopped(contiguousEnd: 1000, gained: true), .finish(size: 1000)),
             ])
         // The disk fills up during the transfer, and then the peers fail.
@@ -190,9 +188,9 @@ import Upstream
             Self.nodes(Self.layer),
             offered + [
                 Line(.done, .fetchFromNodes),
-                Line(.refusedFromNodes(contiguousEnd: 300), .switchToRelay(from: 300)),
-                Line(.done, .fetchFromNodes),
-                Line(.stopped(contiguousEnd: 700, gained: true), .ask(.init(0, from: 700))),
+                Line(.refused, .fetchFromNodes),
+                Line(.stopped(contiguousEnd: 700, gained: true), .askNodes()),
+                Line(.notOffered(isLeased: false), .ask(.init(0, from: 700))),
                 Line(.answered(offset: 700, total: 1000), .read(700..<1000)),
             ])
     }
@@ -202,22 +200,17 @@ import Upstream
             Self.nodes(Self.layer),
             [
                 Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
-                Line(.refused, .ask(.init(0))), Line(.answered(total: 1000), .begin(size: 1000)),
-                Line(.refused, .switchToRelay(from: 0)), Line(.done, .read(0..<1000)),
+                Line(.notAdmitted, .ask(.init(0))), Line(.answered(total: 1000), .begin(size: 1000)),
+                Line(.refused, .read(0..<1000)),
             ])
     }
 
     // MARK: the end
 
     @Test func refetchesCorruptBodyIfAnotherSourceIsAvailable() {
-        let (wrong, differs) = (
-            FetchFailure.mismatch("x"), FetchFailure.bytesDiffer(first: "a", second: "b", at: 1)
-        )
-        let one = play(Self.layer, reading())
+        #expect(!play(Self.layer, reading()).plan.mayAvoidMismatch)
         #expect(
-            !one.restarts(after: wrong) && one.restarts(after: differs) && !one.restarts(after: .cancelled))
-        #expect(
-            play(Self.with(Self.layer) { $0.fallsBack = [true, true] }, reading()).restarts(after: wrong))
+            play(Self.with(Self.layer) { $0.fallsBack = [true, true] }, reading()).plan.mayAvoidMismatch)
         let nodes = play(
             Self.nodes(Self.module),
             [
@@ -225,6 +218,6 @@ import Upstream
                 Line(.done, .fetchFromNodes),
                 Line(.stopped(contiguousEnd: 9, gained: true), .finish(size: 9)),
             ])
-        #expect(nodes.restarts(after: wrong))
+        #expect(nodes.plan.mayAvoidMismatch)
     }
 }

@@ -67,8 +67,8 @@ import Upstream
             Line(.start(), .askNodes()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
             Line(.done, .fetchFromNodes),
         ]
-        #expect(!play(Self.nodes(Self.layer), first + again(false)).isFed)
-        #expect(play(Self.nodes(Self.layer), first + again(false) + again(true)).isFed)
+        #expect(!play(Self.nodes(Self.layer), first + again(false)).plan.isFed)
+        #expect(play(Self.nodes(Self.layer), first + again(false) + again(true)).plan.isFed)
         play(
             Self.nodes(Self.layer),
             first + again(false) + again(true) + again(true) + [
@@ -94,14 +94,14 @@ import Upstream
     @Test func triesPeersFirstAfterNetworkRecovers() {
         let size = 1000 * Self.mebi
         let unreachable = UpstreamFailure.unreachable(upstream: "a", reason: "no route to host")
-        let ask = PullPlan.Step.ask(.init(0, from: 1))
+        let ask = SteppedPlan.Step.ask(.init(0, from: 1))
         let lines =
             [Line(.start(), .askNodes()), Line(.notOffered(isLeased: true), .ask(.init(0)))]
             + reading().dropFirst() + [
                 Line(.failed(Self.cut), .askNodes()), Line(.notOffered(isLeased: true), ask),
                 Line(.failed(unreachable), .wait(.seconds(3))), Line(.done, .askNodes(), after: .seconds(3)),
             ]
-        let answered = PullPlan.Event.answered(offset: 1, total: size)
+        let answered = SteppedPlan.Outcome.answered(offset: 1, total: size)
         play(
             Self.nodes(Self.layer), pauses: [.seconds(3)],
             lines + [Line(.notOffered(isLeased: true), ask), Line(answered, .read(1..<size))])
@@ -118,9 +118,11 @@ import Upstream
     @Test func failedFollowerRetriesPeersBeforeFetchingAlone() {
         let size = 1000 * Self.mebi
         let offered = Line(.offered(size: size, digest: nil), .fetchFromNodes)
-        func inVain(_ step: PullPlan.Step) -> Line { Line(.stopped(contiguousEnd: 1, gained: false), step) }
-        let ask = PullPlan.Step.ask(.init(0, from: 1))
-        let answered = PullPlan.Event.answered(offset: 1, total: size)
+        func inVain(_ step: SteppedPlan.Step) -> Line {
+            Line(.stopped(contiguousEnd: 1, gained: false), step)
+        }
+        let ask = SteppedPlan.Step.ask(.init(0, from: 1))
+        let answered = SteppedPlan.Outcome.answered(offset: 1, total: size)
         let lines = [
             Line(.start(), .askNodes()), Line(.offered(size: size, digest: nil), .begin(size: size)),
             Line(.done, .fetchFromNodes), Line(.stopped(contiguousEnd: 1, gained: true), .askNodes()),
@@ -140,69 +142,12 @@ import Upstream
             ])
     }
 
-    /// Held things are not lost because those who hold them have others to serve.
-    @Test func retriesBusyPeersWhenAllSourcesFail() {
-        let unreachable = UpstreamFailure.unable(upstream: "a", reason: "away")
-        let busy = PullPlan.Event.notOffered(isLeased: true, isBusy: true)
-        func turn(_ milliseconds: Int) -> [Line] {
-            [
-                Line(busy, .ask(.init(0))),
-                Line(.failed(unreachable), .waitForSlot(.milliseconds(milliseconds))),
-                Line(.done, .askNodes(), after: .milliseconds(milliseconds)),
-            ]
-        }
-        let lines = [Line(.start(), .askNodes())] + turn(100) + turn(200)
-        #expect(!play(Self.nodes(Self.layer), lines).isFed, "others would follow a node that gets nothing")
-        for body in [Self.layer, Self.module].map(Self.nodes) {
-            play(body, lines + [Line(.offered(size: 9, digest: nil), .begin(size: 9))])
-            // A source that works is asked at once.
-            play(body, lines + [Line(busy, .ask(.init(0))), Line(.answered(total: 9), .begin(size: 9))])
-            // They do not hold it any more.
-            play(
-                body,
-                lines + [
-                    Line(.notOffered(isLeased: true), .ask(.init(0))),
-                    Line(.failed(unreachable), .giveUp(.failed(unreachable))),
-                ])
-            play(
-                body,
-                lines + [
-                    Line(busy, .ask(.init(0))),
-                    Line(.failed(unreachable), .giveUp(.busy(unreachable)), after: .seconds(240)),
-                ])
-        }
-        // The client left.
-        play(
-            Self.nodes(Self.layer),
-            lines.dropLast() + [Line(.done, .giveUp(.unwanted), isWanted: false)])
-    }
-
-    @Test func retriesPeersTooBusyToServePieces() {
-        let unreachable = UpstreamFailure.unable(upstream: "a", reason: "away")
-        func inVain(_ step: PullPlan.Step) -> Line {
-            Line(.stopped(contiguousEnd: 0, gained: false, isBusy: true), step)
-        }
-        let offered = Line(.offered(size: 9, digest: nil), .fetchFromNodes)
-        play(
-            Self.nodes(Self.layer),
-            [
-                Line(.start(), .askNodes()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
-                Line(.done, .fetchFromNodes), inVain(.askNodes()), offered,
-                inVain(.askNodes(localZoneFailed: true)),
-                // Nobody else has it.
-                Line(.notOffered(isLeased: true), .ask(.init(0))),
-                Line(.failed(unreachable), .waitForSlot(.milliseconds(100))), Line(.done, .askNodes()),
-                offered,
-                Line(.stopped(contiguousEnd: 9, gained: true), .finish(size: 9)),
-            ])
-    }
-
     @Test func followsOtherNodeAfterEarlyLeaseLoss() {
         let size = 1000 * Self.mebi
         let lines =
             [Line(.start(), .askNodes()), Line(.notOffered(isLeased: true), .ask(.init(0)))]
             + reading().dropFirst()
-        let lost = PullPlan.Event.received(end: 2, lostLease: true)
+        let lost = SteppedPlan.Outcome.received(end: 2, lostLease: true)
         play(Self.nodes(Self.layer), lines + [Line(lost, .askNodes())])
         play(Self.nodes(Self.layer), lines + [Line(lost, .read(2..<size), after: .seconds(6))])
         play(Self.nodes(Self.module), lines + [Line(lost, .read(2..<size))])

@@ -1,16 +1,16 @@
 import FetchPlanning
 import PeerExchange
 
-/// The peers from which a download fetches its body.
-package struct PeerSupply: Sendable {
+/// The peers that have offered a body, as the sender of a delta.
+package struct OfferingPeers: Sendable {
     package let body: any PeerBody
     package let size: Int64
     package let isPublic: Bool
     package let meter: SourceMeter
-    /// Returns the bytes that the download has, including those of incomplete pieces.
-    package let received: @Sendable () -> Int64
-    /// Fetches the missing bytes from all holders. It may be canceled and called again.
-    package let fetchPlain: @Sendable () async throws -> Void
+    /// When they began to supply the body.
+    package let start: ContinuousClock.Instant
+
+    package var isRemote: Bool { body.remoteHolder != nil }
 
     /// The best of the peers.
     package var holder: PeerName {

@@ -10,7 +10,8 @@ import Upstream
     private func fetching(isLeased: Bool) -> [Line] {
         [
             Line(.start(), .askNodes()),
-            Line(.offered(size: 1000, digest: nil, isLeased: isLeased), .begin(size: 1000)),
+            Line(
+                .offered(size: 1000, digest: nil, isLeased: isLeased, isRemote: isLeased), .begin(size: 1000)),
             Line(.done, .fetchFromNodes),
         ]
     }
@@ -19,7 +20,7 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             fetching(isLeased: true) + [
-                Line(.outpaced(contiguousEnd: 300, gained: true, areRemote: true), .ask(.init(0, from: 300))),
+                Line(.outpaced(contiguousEnd: 300, gained: true), .ask(.init(0, from: 300))),
                 Line(.answered(offset: 300, total: 1000), .read(300..<1000)),
             ])
     }
@@ -28,7 +29,7 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             fetching(isLeased: false) + [
-                Line(.outpaced(contiguousEnd: 300, gained: true, areRemote: false), .askNodes()),
+                Line(.outpaced(contiguousEnd: 300, gained: true), .askNodes()),
                 Line(.passedOver(isLeased: true), .ask(.init(0, from: 300))),
             ])
     }
@@ -37,9 +38,9 @@ import Upstream
         var plan = play(
             Self.nodes(Self.layer),
             [Line(.start(), .askNodes()), Line(.notOffered(isLeased: true), .ask(.init(0)))])
-        plan.noteLateHolder()
-        #expect(plan.next(.failed(Self.refused(404)), now: Self.start) == .askNodes())
-        guard case .giveUp = plan.next(.notOffered(isLeased: true), now: Self.start) else {
+        plan.handle(.lateHolder)
+        #expect(plan.next(.failed(Self.refused(404))) == .askNodes())
+        guard case .giveUp = plan.next(.notOffered(isLeased: true)) else {
             Issue.record("the peers are asked more than once for one new holder")
             return
         }
