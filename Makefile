@@ -54,6 +54,7 @@ lint-scripts:
 lint-swift:
 	python3 scripts/check_layers.py
 	python3 scripts/check_targets.py
+	python3 scripts/check_clocks.py
 	swift format lint --strict --parallel --recursive Package.swift Sources Tests Fuzz/Package.swift Fuzz/Sources/Fuzz* scripts/*.swift
 
 build: ## Build the release binary, .build/release/edgenode

@@ -24,7 +24,7 @@ extension PeerClient {
     /// - Parameter leaseTimeout: the least time to wait for a lease holder that has no bytes yet.
     func choose(
         for wanted: PeerFetchRequest, _ search: SourceSearch,
-        leaseTimeout: Duration, clock: any MonotonicClock = ContinuousClock()
+        leaseTimeout: Duration, clock: any MonotonicClock
     ) async
         -> PeerChoice
     {
