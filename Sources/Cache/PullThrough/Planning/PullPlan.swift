@@ -260,7 +260,10 @@ package struct PullPlan: Sendable {
         default:
             return changeReception(now) { plan, reception in
                 reception.skip(pause)
-                if plan.isAbandoned(received: measured.received, now) { reception.end(.unwanted) }
+                // Readers may have seen a server's bytes that are still being written. Their event follows.
+                let isCountKnown = plan.isFromNodes || !measured.isWriting
+                let received = max(measured.received, plan.progress.offset)
+                if isCountKnown, plan.isAbandoned(received: received, now) { reception.end(.unwanted) }
                 return reception.review(measured, now: now)
             }
         }
