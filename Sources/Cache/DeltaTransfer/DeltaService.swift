@@ -21,15 +21,16 @@ package final class DeltaService: LayerDeltas {
     let bypassed = Watched<Set<ReferenceName>>([])
 
     /// - Parameter directory: the cache, which is created when it is first needed.
+    /// - Parameter meter: the one that measures the downloads.
     package init(
         directory: String, settings: DeltaSettings, limits: DeltaLimits, store: ChunkStore,
         peers: (any PeerClient)?,
         metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter? = nil,
-        clock: any MonotonicClock = ContinuousClock()
+        meter: SourceMeter = SourceMeter(), clock: any MonotonicClock = ContinuousClock()
     ) {
         context = DeltaContext(
             directory: directory, settings: settings, limits: limits, store: store, peers: peers,
-            metrics: metrics, logger: logger, bandwidth: bandwidth, clock: clock)
+            metrics: metrics, logger: logger, bandwidth: bandwidth, meter: meter, clock: clock)
         sender = DeltaSender(context)
         chunkBases = ChunkBases(context, chooser: sender.chooser)
     }

@@ -123,14 +123,15 @@ final class NodeComponents: Sendable {
         let metrics = Metrics(bandwidth: bandwidth)
         let audit: any AuditLog = auditFile ?? NoAuditLog()
         let peers = cluster.map { NetworkPeerClient($0.network) }
+        let meter = cluster?.network.meter ?? SourceMeter(bandwidth: bandwidth)
+        meter.configure(isMetered: configuration.bandwidth.isMetered)
         let deltas = DeltaService(
             directory: folder.deltas, settings: configuration.deltaSettings, limits: .ofThisMachine,
             store: store,
-            peers: peers, metrics: metrics.deltas, logger: output.logger("deltas"), bandwidth: bandwidth)
+            peers: peers, metrics: metrics.deltas, logger: output.logger("deltas"), bandwidth: bandwidth,
+            meter: meter)
         let bucketCache =
             configuration.bucket.cacheFor > .zero ? bucket.map { BucketCache($0.store, store: store) } : nil
-        let meter = cluster?.network.meter ?? SourceMeter(bandwidth: bandwidth)
-        meter.configure(isMetered: configuration.bandwidth.isMetered)
         let coordinator = FetchCoordinator(
             store: store, metrics: metrics.content, audit: audit, peers: peers, deltas: deltas,
             secondTier: bucketCache, meter: meter,

@@ -70,7 +70,7 @@ package struct Pacer: Sendable {
     private var prefersDelta = false
     private var firstRebuilt: Progress?
 
-    package init(range: Range<Int64>, roundTrip: Double, slowRate _: Double = 0) {
+    package init(range: Range<Int64>, roundTrip: Double) {
         offset = range.lowerBound
         size = range.upperBound
         self.roundTrip = roundTrip

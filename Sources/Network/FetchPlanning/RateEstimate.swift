@@ -34,7 +34,7 @@ package struct RateEstimate: Sendable {
     private var isRelayed = false
     /// The number of outstanding requests to a server.
     private var requests = 0
-    /// The latest `RateSample.steadyRate` of plain bytes, and its time.
+    /// The latest `RateSample.steadyRate` of a stream, and its time.
     package private(set) var steady: (rate: Double, at: GossipTime)?
 
     package init() {}
@@ -55,7 +55,11 @@ package struct RateEstimate: Sendable {
     }
 
     /// Records bytes of a response. They count only while a request keeps the link in use.
-    package mutating func received(_ count: Int64, now: GossipTime) { add(count, fillsLink: true, now: now) }
+    package mutating func received(_ count: Int64, now: GossipTime) {
+        add(count, now: now)
+        guard let sample, sample.bytes >= Self.steadySample, let rate = sample.steadyRate else { return }
+        steady = (rate, now)
+    }
 
     package mutating func end(now: GossipTime) {
         requests = max(0, requests - 1)
@@ -76,7 +80,7 @@ package struct RateEstimate: Sendable {
             guard evidence == .stored else { return }
         }
         if evidence == .relayed { isRelayed = true }
-        add(Int64(count), fillsLink: evidence == .stored, now: now)
+        add(Int64(count), now: now)
     }
 
     // MARK: samples
@@ -97,20 +101,20 @@ package struct RateEstimate: Sendable {
         last.flatMap { now - $0.at < Self.lifetime ? $0.rate : nil }
     }
 
-    /// - Parameter fillsLink: whether the source sends as fast as it can.
-    private mutating func add(_ count: Int64, fillsLink: Bool, now: GossipTime) {
+    private mutating func add(_ count: Int64, now: GossipTime) {
         sample?.add(count, now: now)
-        guard let sample, !isRelayed, sample.bytes >= Self.smallSample, sample.isLong else { return }
-        if !sample.isInSlowStart, let rate = sample.average { last = (rate, now) }
-        if fillsLink, sample.bytes >= Self.steadySample, let rate = sample.steadyRate { steady = (rate, now) }
+        guard let sample, !isRelayed, sample.bytes >= Self.smallSample, sample.isLong, !sample.isInSlowStart,
+            let rate = sample.peak
+        else { return }
+        last = (rate, now)
     }
 
     private mutating func closeSample() {
         defer { isRelayed = false }
-        guard let sample = sample.take(), let rate = sample.average,
+        guard let sample = sample.take(), let rate = sample.peak,
             sample.bytes >= (sample.isLong ? Self.smallSample : Self.largeSample)
         else { return }
         if isRelayed || sample.isInSlowStart, let known = known(now: sample.end), known > rate { return }
-        record(rate, now: sample.end)
+        if sample.isLong { last = (rate, sample.end) } else { record(rate, now: sample.end) }
     }
 }

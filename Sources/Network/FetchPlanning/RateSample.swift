@@ -108,10 +108,22 @@ package struct RateSample: Sendable {
     /// Whether the sample has lasted long enough to show more than a burst.
     package var isLong: Bool { end - start >= leastSpan }
 
-    /// The rate, however short the sample is; nil if no time has passed.
-    package var average: Double? { Self.average(of: window(of: points[...])) }
+    /// The best rate of any half second, or of one and a half round trips if those are longer; nil if no time has passed.
+    ///
+    /// Over a long round trip, a transfer may end before it has filled the link for long.
+    package var peak: Double? {
+        let window = window(of: points[...])
+        let span = max(.milliseconds(500), roundTrip * 3 / 2)
+        var best = Self.average(of: window)
+        var first = window.startIndex
+        for last in window {
+            while first + 1 < window.endIndex, last.at - window[first + 1].at >= span { first += 1 }
+            if last.at - window[first].at >= span { best = max(best ?? 0, window[first].rate(to: last)) }
+        }
+        return best
+    }
 
-    /// Whether the link may be faster than `average`.
+    /// Whether the link may be faster than the sample.
     package var isInSlowStart: Bool { isInSlowStart(window(of: points[...])) }
 
     /// The rate, once the sample is long and past slow start. A single pause proves nothing, so it takes three arrivals.
@@ -121,7 +133,7 @@ package struct RateSample: Sendable {
             let late = observed.bytes - earlier - points[0].bytes
             return Double(late + FetchPeer.smallPart) / (observed.at - start).inSeconds
         }
-        return points.count >= 3 && isLong && !isInSlowStart ? average : nil
+        return points.count >= 3 && isLong && !isInSlowStart ? Self.average(of: window(of: points[...])) : nil
     }
 
     /// The rate, if it is neither rising nor falling, for a decision that cannot be taken back.

@@ -61,6 +61,14 @@ import Testing
         #expect(member.rate == 128)
     }
 
+    @Test func farMemberCountsWithTheEndOfItsSlowStart() throws {
+        var member = Member(roundTrip: 300)
+        for kilobytes in [32, 64, 100, 150, 200, 270, 390, 510, 560] {
+            member.reply(kilobytes * 1000, in: 300, after: 0)
+        }
+        #expect(try #require(member.rate) > 1700)
+    }
+
     @Test func waitForContentIsNotTimeOnLink() {
         var member = Member()
         member.reply(100_000, in: 5000, .prepared)

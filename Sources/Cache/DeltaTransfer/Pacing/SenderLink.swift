@@ -1,23 +1,24 @@
 import FetchPlanning
 import Gossip
-import NIOCore
+import PeerExchange
 import Support
 import Synchronization
 import Upstream
 
-/// The measurements of the link to one sender, shared by all layers that cross it.
+/// The link to one sender of deltas, shared by all layers that cross it. A server's rate comes from `SourceMeter`.
 final class SenderLink: Sendable {
+    private typealias Instant = ContinuousClock.Instant
+    private typealias Verdict = (isSlow: Bool, at: Instant)
+
     private struct State {
         var layers = 0
         var layerBytes: Int64 = 0
-        var estimate = RateEstimate()
+        /// When the last layer ended.
+        var lastIdle: Instant?
+        /// Peers send plain bytes together, so the rate that a delta competes with is not that of one source.
+        var holders = RateEstimate()
         var roundTrip = 0.0
-        var verdict: (isSlow: Bool, until: ContinuousClock.Instant)?
-
-        /// The layers of one pull share a verdict. An expired one counts only where a probe cannot decide.
-        mutating func remember(isSlow: Bool, now: ContinuousClock.Instant) {
-            verdict = (isSlow, now + .seconds(isSlow ? 10 : 1))
-        }
+        var probed: Verdict?
     }
 
     /// Counts a layer as in transfer until it is released.
@@ -34,18 +35,20 @@ final class SenderLink: Sendable {
         deinit { link.count(layers: -1, of: size) }
     }
 
-    /// Measures one response. It must be released when the response ends.
+    /// Measures the plain bytes of one transfer from peers, until it is released.
     final class Stream: Sendable {
         private let link: SenderLink
 
         init(_ link: SenderLink) {
             self.link = link
-            link.state.withLock { $0.estimate.begin(roundTrip: .seconds($0.roundTrip), now: link.now) }
+            link.state.withLock { $0.holders.begin(roundTrip: .seconds($0.roundTrip), now: link.now) }
         }
 
-        deinit { link.state.withLock { $0.estimate.end(now: link.now) } }
+        deinit { link.state.withLock { $0.holders.end(now: link.now) } }
 
-        func record(_ count: Int) { link.record(count) }
+        func record(_ count: Int) {
+            link.state.withLock { $0.holders.received(Int64(count), now: link.now) }
+        }
     }
 
     /// Fewer bytes than this are rebuilt in about half a second, so they are not worth a probe.
@@ -53,15 +56,19 @@ final class SenderLink: Sendable {
     /// Below this many bytes, a probe can be as large as the delta, so it is avoided where possible.
     private static let smallestAlwaysProbed: Int64 = 12 << 20
 
-    private let created: ContinuousClock.Instant
+    private let server: SourceID
+    private let created: Instant
     private let state = Mutex(State())
     private let probing = AsyncSemaphore(1)
 
+    let meter: SourceMeter
     let clock: any MonotonicClock
     /// Whether the sender is a parent in the cluster.
     let isTunnel: Bool
 
-    init(to sender: String, clock: any MonotonicClock) {
+    init(to sender: String, meter: SourceMeter, clock: any MonotonicClock) {
+        server = .server(sender)
+        self.meter = meter
         self.clock = clock
         created = clock.now
         isTunnel = sender.hasPrefix(UpstreamOrigin.cluster.authority)
@@ -75,26 +82,33 @@ final class SenderLink: Sendable {
 
     private var now: GossipTime { GossipTime() + (clock.now - created) }
 
-    /// Records received bytes. They measure the link only while a `Stream` keeps it in use.
+    /// The latest steady rate of plain bytes and deltas together.
+    private var steady: (rate: Double, at: Instant)? {
+        let fromPeers = state.withLock { $0.holders.steady }
+            .map { (rate: $0.rate, at: created + ($0.at - GossipTime())) }
+        return [fromPeers, meter.steadyRate(of: server)].compactMap(\.self).max { $0.at < $1.at }
+    }
+
+    /// The result of the latest probe or measurement.
+    private var verdict: Verdict? {
+        let measured = steady.map { (isSlow: $0.rate < Pacer.deltaRate, at: $0.at) }
+        return [state.withLock { $0.probed }, measured].compactMap(\.self).max { $0.at < $1.at }
+    }
+
+    /// Records bytes of a delta. They measure the link only while plain bytes keep it in use.
     func record(_ count: Int) {
-        state.withLock { state in
-            let now = now
-            state.estimate.received(Int64(count), now: now)
-            guard let (rate, time) = state.estimate.steady, time == now else { return }
-            state.remember(isSlow: rate < Pacer.deltaRate, now: clock.now)
-        }
+        meter.noteBytes(count, from: server)
+        state.withLock { $0.holders.received(Int64(count), now: now) }
     }
 
     /// Returns the latest rate in bytes per second, unless it is older than `start`.
     func rate(since start: ContinuousClock.Instant) -> Double? {
-        state.withLock {
-            $0.estimate.steady.flatMap { $0.at >= GossipTime() + (start - created) ? $0.rate : nil }
-        }
+        steady.flatMap { $0.at >= start ? $0.rate : nil }
     }
 
     /// Returns how long a client can wait without missing its time limit, as far as the link is known.
     func allowance(for size: Int64, isSlow: Bool = false) -> Duration {
-        let isSlow = isSlow || state.withLock { $0.verdict?.isSlow == true }
+        let isSlow = isSlow || verdict?.isSlow == true
         return .seconds(0.35 + (isSlow ? 0.1 * Double(size) / slowRate : 0))
     }
 
@@ -107,9 +121,9 @@ final class SenderLink: Sendable {
     ) async throws -> Bool {
         guard state.withLock({ $0.layerBytes >= Self.smallestPaced }) else { return false }
         return try await probing.withPermit {
-            if let known = state.withLock({ $0.verdict }), clock.now < known.until { return !known.isSlow }
-            let wasSlow =
-                knownRate ?? .infinity < Pacer.deltaRate || state.withLock { $0.verdict?.isSlow == true }
+            let verdict = verdict
+            if let verdict, isCurrent(verdict) { return !verdict.isSlow }
+            let wasSlow = knownRate ?? .infinity < Pacer.deltaRate || verdict?.isSlow == true
             if state.withLock({ $0.layerBytes < Self.smallestAlwaysProbed }) {
                 if wasSlow { return false }
                 if try await isNearby() { return false }
@@ -122,41 +136,25 @@ final class SenderLink: Sendable {
             let isSlow = result == .slow || result == .inconclusive && wasSlow
             state.withLock { state in
                 state.roundTrip = roundTrip
-                state.remember(isSlow: isSlow, now: clock.now)
+                state.probed = (isSlow, clock.now)
             }
             return !isSlow
         }
+    }
+
+    /// The layers of one pull share a verdict. An older one counts only where a probe cannot decide.
+    private func isCurrent(_ verdict: Verdict) -> Bool {
+        if verdict.isSlow { return clock.now < verdict.at + .seconds(10) }
+        // Plain bytes on a link that has become slow would cost much more than another probe.
+        return clock.now < verdict.at + .seconds(1) && state.withLock { $0.lastIdle ?? created } < verdict.at
     }
 
     private func count(layers: Int, of size: Int64) {
         state.withLock { state in
             state.layers += layers
             state.layerBytes += Int64(layers) * size
-            // Plain bytes on a link that has become slow would cost much more than another probe.
-            if state.layers == 0, state.verdict?.isSlow == false { state.verdict = nil }
+            if state.layers == 0 { state.lastIdle = clock.now }
         }
-    }
-}
-
-/// A plain layer whose arrival measures the link.
-final class MeasuredBody: UpstreamBody {
-    private let body: any UpstreamBody
-    private let stream: Mutex<SenderLink.Stream?>
-
-    init(_ body: any UpstreamBody, over link: SenderLink) {
-        self.body = body
-        stream = Mutex(SenderLink.Stream(link))
-    }
-
-    func next() async throws(UpstreamFailure) -> ByteBuffer? {
-        let bytes = try await body.next()
-        stream.withLock { if let bytes { $0?.record(bytes.readableBytes) } else { $0 = nil } }
-        return bytes
-    }
-
-    func cancel() {
-        stream.withLock { $0 = nil }
-        body.cancel()
     }
 }
 

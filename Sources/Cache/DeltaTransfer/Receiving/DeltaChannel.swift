@@ -31,7 +31,11 @@ extension DeltaChannel {
         let needsPacing = try? await link.needsPacing(
             knownRate: knownRate,
             isNearby: { try await isNearby(request, clock: link.clock) },
-            probe: { try await probe(request, over: link) })
+            probe: {
+                let probe = try await probe(request, over: link)
+                if isUpstream { link.meter.noteRoundTrip(.seconds(probe.roundTrip), to: id) }
+                return probe
+            })
         return needsPacing == true
     }
 

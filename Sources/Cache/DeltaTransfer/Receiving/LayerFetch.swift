@@ -30,8 +30,6 @@ actor LayerFetch: LayerTransfer {
     /// Set exactly while the plan's phase is `delta`.
     private var download: DeltaDownload?
     private var use: SenderLink.Use?
-    /// Whether the plain layer is long enough to measure the link.
-    private var measuresLink = false
     /// Keeps the likely bases while the first bytes of the layer need space.
     private var lease: BaseLease?
 
@@ -133,9 +131,8 @@ actor LayerFetch: LayerTransfer {
             context.wholeLayers.begin(target, hasBase: zipBases.map { !$0.isEmpty })
             guard let channel = channels.first else { throw WholeLayerReason.sourceHasNoDeltas }
             let link = context.link(to: channel.name)
-            measuresLink = !target.isSmall
             // Background transfers yield to clients, so they do not count toward a client's share of the link.
-            if measuresLink, context.isClientWaiting { use = SenderLink.Use(link, size: target.size) }
+            if !target.isSmall, context.isClientWaiting { use = SenderLink.Use(link, size: target.size) }
             var found = try await findCandidate(for: target, from: offset, isPublic: isPublic, over: channels)
             let hasLikelyBase = found.bases.contains { $0.rank == .likely }
             lease = context.store.lease(bases: found.bases.filter { $0.rank == .likely }.map(\.name.digest))
@@ -318,8 +315,7 @@ actor LayerFetch: LayerTransfer {
             let rebuild = LayerRebuild(self, from: .server, size: delta.target.size, over: link, since: start)
             return SourceAnswer(metadata, delta: rebuild, plain: plain)
         }
-        let source = measuresLink ? MeasuredSource(plain: plain, link: link) : plain
-        let response = try await source.open(from: offset, to: gapEnd, validator: nil)
+        let response = try await plain.open(from: offset, to: gapEnd, validator: nil)
         // If there is a delta, another source answers while its sender does not.
         handle(.abandon(.failed))
         return SourceAnswer(response)
@@ -352,7 +348,7 @@ actor LayerFetch: LayerTransfer {
         return SourceAnswer(
             response.metadata,
             delta: LayerRebuild(self, from: .server, size: range.upperBound, over: link, since: start),
-            plain: MeasuredSource(plain: plain, link: link), body: MeasuredBody(response.body, over: link))
+            plain: plain, body: response.body)
     }
 
     // MARK: with peers

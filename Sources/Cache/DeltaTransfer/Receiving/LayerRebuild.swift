@@ -15,7 +15,7 @@ actor LayerRebuild: DeltaSupply {
     private let link: SenderLink
     /// When the client began to wait.
     private let start: ContinuousClock.Instant
-    /// Measures the link while peers send plain bytes. A server's responses measure it themselves.
+    /// Measures the link while peers send plain bytes. `SourceMeter` measures a server's responses.
     private var meter: SenderLink.Stream?
 
     init(

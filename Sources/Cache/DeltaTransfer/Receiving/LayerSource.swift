@@ -1,5 +1,4 @@
 import PullThrough
-import Upstream
 
 /// A source of a layer, which may also send deltas.
 struct LayerSource: Sendable {
@@ -11,20 +10,5 @@ struct LayerSource: Sendable {
     var channels: [any DeltaChannel] {
         guard let sender = plain as? any HTTPDeltaSource, sender.isNode else { return [] }
         return [RegistryDeltaChannel(source: sender)]
-    }
-}
-
-/// A source whose responses measure the link.
-struct MeasuredSource: BodySource {
-    let plain: any BodySource
-    let link: SenderLink
-
-    var name: String { plain.name }
-
-    func open(from offset: Int64, to end: Int64?, validator: String?) async throws(UpstreamFailure)
-        -> UpstreamResponse
-    {
-        let response = try await plain.open(from: offset, to: end, validator: validator)
-        return UpstreamResponse(metadata: response.metadata, body: MeasuredBody(response.body, over: link))
     }
 }

@@ -2,6 +2,7 @@ import Bandwidth
 import ChunkStore
 import LayerDelta
 import Logging
+import PeerExchange
 import PullThrough
 import Support
 import Synchronization
@@ -42,15 +43,18 @@ final class DeltaContext: Sendable {
     let endedDownloads = Watched(0)
     private let links = Mutex(ExpiringCache<String, SenderLink>(limit: 256))
     private let bandwidth: BandwidthLimiter?
+    private let meter: SourceMeter
     /// The threads for urgent and for other work, created on first use.
     private let pools = Mutex<[Bool: BlockingPool]>([:])
 
     init(
         directory: String, settings: DeltaSettings, limits: DeltaLimits, store: ChunkStore,
         peers: (any PeerClient)?,
-        metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter?, clock: any MonotonicClock
+        metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter?, meter: SourceMeter,
+        clock: any MonotonicClock
     ) {
         self.bandwidth = bandwidth
+        self.meter = meter
         self.store = store
         self.peers = peers
         self.metrics = metrics
@@ -88,7 +92,8 @@ final class DeltaContext: Sendable {
 
     func link(to sender: String) -> SenderLink {
         links.withLock { links in
-            let link = links.value(for: sender, now: clock.now) ?? SenderLink(to: sender, clock: clock)
+            let link =
+                links.value(for: sender, now: clock.now) ?? SenderLink(to: sender, meter: meter, clock: clock)
             links.set(link, for: sender, until: clock.now + .seconds(30 * 86400))
             return link
         }

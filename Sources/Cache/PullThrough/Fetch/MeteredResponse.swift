@@ -28,8 +28,9 @@ final class MeteredResponse {
     /// - Parameter isPaced: whether the node reads more slowly than the link delivers.
     func received(_ count: Int, isPaced: Bool) {
         bytes += Int64(count)
-        // Bytes that share the link with a delta, and a transfer that yields, do not show the link.
-        guard !isPaced, download.flow.priority != .ahead, download.layer?.isRebuilding != true else {
+        // A transfer that is held back does not show the link. Beside a delta, its rate is what the delta must beat.
+        let isHeldBack = isPaced || download.flow.priority == .ahead
+        guard !isHeldBack || download.layer?.isRebuilding == true else {
             request = nil
             return
         }

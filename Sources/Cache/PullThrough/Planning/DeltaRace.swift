@@ -8,7 +8,7 @@ package struct DeltaProgress: Sendable, Equatable {
     package var isPaced: Bool
     /// In seconds.
     package var roundTrip: Double
-    /// Below this rate in bytes per second, a delta is used however long it takes.
+    /// Below this rate in bytes per second, a rate that is known from earlier transfers is not measured again.
     package var slowRate: Double
 
     package init(_ progress: Pacer.Progress, isPaced: Bool, roundTrip: Double, slowRate: Double) {
@@ -68,8 +68,7 @@ struct DeltaRace: Sendable {
         var pacer =
             pacer
             ?? Pacer(
-                range: min(measured.initial, size)..<size, roundTrip: delta.roundTrip,
-                slowRate: delta.slowRate)
+                range: min(measured.initial, size)..<size, roundTrip: delta.roundTrip)
         let step = isPaced ? pacer.next(progress) : .delta
         self.pacer = pacer
         if !isRequested, step != .plain, step == .delta || pacer.wantsDelta(progress) {

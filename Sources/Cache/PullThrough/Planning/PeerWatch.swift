@@ -42,7 +42,7 @@ package struct PeerWatch: Sendable {
 
     private let origin: Instant
     private var start: Instant
-    private var pace: TransferPace
+    private var pace: RateSample
     /// The peers' speed at the start of the running trial.
     private var onTrial: SourceEstimate?
     /// The servers that another download has measured recently, so that they get no trial here.
@@ -59,7 +59,7 @@ package struct PeerWatch: Sendable {
         self.rivals = size > Self.trialSizes.lowerBound && peers.place == nil ? rivals : []
         origin = now
         start = now
-        pace = TransferPace(from: peers)
+        pace = RateSample(from: peers)
     }
 
     /// Watches a neighbor's unfinished download against the member that has the whole body.

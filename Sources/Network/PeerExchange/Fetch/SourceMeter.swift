@@ -67,6 +67,8 @@ package final class SourceMeter: Sendable {
         var rate = RateEstimate()
         /// The time until a server began its last response, or the round trip to a member.
         var responseTime: Duration?
+        /// The round trip to a server, and when it was measured.
+        var roundTrip: (time: Duration, at: GossipTime)?
         /// The zone of a member that is not a neighbor.
         var remoteZone: Zone?
         /// When a member was last ranked or has last replied.
@@ -110,8 +112,21 @@ package final class SourceMeter: Sendable {
     // MARK: measurements
 
     package func begin(at source: SourceID) -> Request {
-        update(source) { $0.rate.begin(now: $1) }
+        update(source) { link, now in
+            let roundTrip = link.roundTrip.flatMap { now - $0.at < RateEstimate.lifetime ? $0.time : nil }
+            link.rate.begin(roundTrip: roundTrip ?? .zero, now: now)
+        }
         return Request(self, source)
+    }
+
+    /// Records bytes that share the link with a server's responses. They count only while a `Request` keeps it in use.
+    package func noteBytes(_ count: Int, from source: SourceID) {
+        links.withLock { $0[source]?.rate.received(Int64(count), now: now) }
+    }
+
+    /// Records the round trip to a server, which tells its slow start from its link.
+    package func noteRoundTrip(_ time: Duration, to source: SourceID) {
+        update(source) { $0.roundTrip = (time, $1) }
     }
 
     /// Records a reply of `count` bytes that has just arrived from a member.
@@ -173,6 +188,11 @@ package final class SourceMeter: Sendable {
     /// Returns a source's bytes per second and the age of the measurement, or nil if there is no recent one.
     package func measurement(of source: SourceID) -> (rate: Double, age: Duration)? {
         links.withLock { $0[source]?.rate.measurement(now: now) }
+    }
+
+    /// Returns a server's latest steady rate in bytes per second, and when it was measured.
+    package func steadyRate(of source: SourceID) -> (rate: Double, at: ContinuousClock.Instant)? {
+        links.withLock { $0[source]?.rate.steady }.map { ($0.rate, start + ($0.at - GossipTime())) }
     }
 
     /// The servers that this node has fetched from.
