@@ -564,7 +564,7 @@ let testSuites: [Target] = [
         "DeltaTransferTests",
         [
             "Support", "HTTPFront", "Upstream", "PullThrough", "OCI", "GoModule", "DeltaTransfer",
-            "FetchPlanning", "Gossip", "ServerTesting",
+            "FetchPlanning", "Gossip", "PeerExchange", "ServerTesting",
         ]),
     tests("IdentityTests", ["Identity", "Gossip", "Access", "FeatureSettings"]),
     tests("SigstoreTests", ["Sigstore", "Support", "Certificates", "NodeTestSupport"]),
