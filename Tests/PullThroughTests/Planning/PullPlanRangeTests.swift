@@ -106,8 +106,24 @@ import Upstream
                 Line(.answered(total: 1000), .read(400..<1000)), Line(.received(end: 500), .read(500..<1000)),
                 Line(.failed(Self.cut), .ask(.init(0, from: 500, to: 700))),
                 Line(.answered(offset: 500, total: 1000), .read(500..<1000)),
-                Line(.received(end: 700), .read(700..<1000)), Line(.ended, .finish(size: 700)),
+                Line(.received(end: 700), .finish(size: 700)),
             ])
+    }
+
+    @Test func windowTakesNoBytesOfAnotherBody() {
+        let body = Self.with(Self.layer) {
+            $0.size = 1000
+            $0.window = 0..<700
+            $0.fallsBack = [true, true]
+        }
+        for total in [200, nil] as [Int64?] {
+            play(
+                body,
+                [
+                    Line(.start(), .ask(.init(0, to: 700))),
+                    Line(.answered(total: total), .ask(.init(1, to: 700))),
+                ])
+        }
     }
 
     // MARK: the main transfer

@@ -275,7 +275,6 @@ actor LayerFetch: LayerTransfer {
 
     /// Leaves the rest of the blob, if there is any, to plain bytes.
     func stopRebuilding(isComplete: Bool) {
-        guard isRebuilding else { return }
         // The last piece may have arrived plain, long before the delta reached it.
         if isComplete, let download, download.rebuilt > plan.value.plainBytes { download.complete() }
         handle(.abandon(.fastLink))

@@ -69,11 +69,13 @@ extension Download {
 
     /// Makes the readers take the bytes from `base` on from memory.
     func openRelay(at base: Int64) -> Relay {
-        state.withLock { state in
+        let (relay, progress) = state.withLock { state in
             let relay = Relay(base: base, readers: state.readers.mapValues { _ in base })
             state.relay = relay
-            return relay
+            return (relay, state.progress.take())
         }
+        progress?.fulfil(())
+        return relay
     }
 
     /// Ensures that the bytes at the start of `range` will be fetched, and returns without waiting for them.
@@ -117,14 +119,17 @@ extension Download {
         return range.lowerBound < end ? range.lowerBound..<end : nil
     }
 
-    /// Waits for the plan's next event, or for the end of the download.
-    func progress() async throws {
+    /// Waits for the plan's next event while the byte at `position` is unconfirmed.
+    func waitForConfirmation(of position: Int64) async throws {
+        guard !state.withLock({ $0.isClosed }) else { return try await settled.value() }
         let progress: OneShot<Void>? = state.withLock { state in
-            guard !state.isClosed else { return nil }
+            guard !state.isClosed, state.relay == nil, state.plan.sureEnd ?? .max <= position else {
+                return nil
+            }
             let progress = state.progress ?? OneShot()
             state.progress = progress
             return progress
         }
-        if let progress { try await progress.value() } else { _ = try await proven.value() }
+        try await progress?.value()
     }
 }

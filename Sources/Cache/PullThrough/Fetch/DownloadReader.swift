@@ -15,6 +15,8 @@ package final class DownloadReader: BodyProducer {
         var stretch = DownloadReader.firstStretch
         /// Reads the rest of the range from a download of its own, because the body cannot be stored.
         var successor: DownloadReader?
+        /// The end of the bytes that will be read, if that is before the end of the range.
+        var lastWanted = Int64.max
     }
 
     private enum Step {
@@ -91,6 +93,9 @@ package final class DownloadReader: BodyProducer {
         location.withLock { $0.successor }?.cancelled()
     }
 
+    /// Announces that only `count` bytes will be read, so that no more are fetched for this reader alone.
+    package func expect(_ count: Int64) { location.withLock { $0.lastWanted = $0.position + count } }
+
     /// Unsubscribes on behalf of a peer that will request the next part shortly.
     package func pause() {
         download.handle(.peerAsked)
@@ -134,7 +139,7 @@ package final class DownloadReader: BodyProducer {
             do {
                 if let received = try await received(ingest, from: position) {
                     guard let range = download.confirmedPrefix(received, readFrom: start) else {
-                        try await download.progress()
+                        try await download.waitForConfirmation(of: position)
                         continue
                     }
                     if range.upperBound == end { return .send(try await last(range, of: ingest)) }
@@ -198,7 +203,7 @@ package final class DownloadReader: BodyProducer {
         if let end, start > 0 || end != head.total, download.request.expected != nil, download.window == nil,
             !relay.isVerified(from: position, for: reader)
         {
-            return .fetchAlone(position..<end)
+            return .fetchAlone(position..<min(end, max(position + 1, location.withLock { $0.lastWanted })))
         }
         if download.isLazy { download.handle(.wantsAll) }
         guard var bytes = try await relay.next(reader, from: position, holdback: holdback) else {

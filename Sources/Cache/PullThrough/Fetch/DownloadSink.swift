@@ -147,7 +147,7 @@ package final class DownloadSink: Sendable {
     package func append(
         _ bytes: ByteBuffer, at offset: Int64, from contributors: [String]? = nil, isRebuilt: Bool = false
     ) async throws {
-        try await writing.locked {
+        try await inTurn { [self] in
             let start = position
             let end = min(offset + Int64(bytes.readableBytes), download.window?.upperBound ?? .max)
             guard start < end else { return }
@@ -173,8 +173,14 @@ package final class DownloadSink: Sendable {
     /// Stores bytes of a range that is fetched with a separate request.
     func write(_ bytes: ByteBuffer, at offset: Int64, of range: Range<Int64>) async throws {
         guard let file else { throw FetchFailure.notCached }
-        try await file.write(BufferSource(buffer: bytes), at: offset)
+        try await Task { try await file.write(BufferSource(buffer: bytes), at: offset) }.value
         download.handle(.rangeReceived(range, end: offset + Int64(bytes.readableBytes)))
+    }
+
+    /// Runs a write after the earlier ones. Stopping a supply must not cancel it: the store would take that for a lack of
+    /// space, and a change to the relay would stay incomplete.
+    private func inTurn(_ write: @escaping @Sendable () async throws -> Void) async throws {
+        try await Task { try await writing.locked(write) }.value
     }
 
     private func countMissing(_ range: Range<Int64>) -> Int64 {
@@ -216,7 +222,7 @@ package final class DownloadSink: Sendable {
     /// - Throws: the refusal, if the sender's bytes cannot be passed on.
     func stopStoring(because refusal: StoreError) async throws {
         guard sender.mayRelay else { throw refusal }
-        try await writing.locked {
+        try await inTurn { [self] in
             if download.relay == nil { try await switchToRelay(from: position, because: refusal) }
         }
     }

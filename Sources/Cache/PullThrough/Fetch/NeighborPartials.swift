@@ -102,10 +102,9 @@ extension Download {
     /// Waits a limited time for the verification of a body with bytes from `partials`.
     /// - Returns: whether they were rejected, so that another attempt avoids them.
     func failsWithPartials() async -> Bool {
-        guard partials.wereFound,
-            case .failure(.mismatch)? = try? await proven.value(
-                until: clock.now + NeighborPartials.holdback, clock: clock)
-        else { return false }
+        guard partials.wereFound else { return false }
+        try? await settled.value(until: clock.now + NeighborPartials.holdback, clock: clock)
+        guard case .failure(.mismatch)? = proven.current else { return false }
         return partials.wereUsed
     }
 }

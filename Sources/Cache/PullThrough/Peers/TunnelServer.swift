@@ -89,6 +89,7 @@ package struct TunnelServer: Sendable {
     private static func read(_ producer: any BodyProducer, _ count: Int, skipping offset: Int64) async throws
         -> [UInt8]
     {
+        (producer as? DownloadReader)?.expect(offset + Int64(count))
         var (bytes, left) = ([UInt8](), offset)
         while bytes.count < count {
             guard let part = try await producer.next() else { return bytes }

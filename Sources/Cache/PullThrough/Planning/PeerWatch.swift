@@ -143,6 +143,9 @@ package struct PeerWatch: Sendable {
             // A delta may be slow because it is being computed. Only a slow link is a reason to give it up.
             guard let link = measured.peerRate else { return nil }
             rate = max(rate, link)
+        } else if measured.sharers > 1, following == nil, let link = measured.peerRate {
+            // A busy holder serves some downloads while others wait, so one download's share understates it.
+            rate = max(rate, link)
         }
         var observed = peers
         observed.rate = rate

@@ -59,7 +59,8 @@ extension PullPlan {
     }
 
     mutating func askBusyHoldersAgain(_ measured: Measurements, _ now: Instant) -> [Effect] {
-        guard demand.isWanted(now) else { return rest(now) }
+        let goesOnAlone = progress.begun != nil && continuesWithoutReaders(received: progress.offset)
+        guard demand.isWanted(now) || goesOnAlone else { return rest(now) }
         peers.wasCut = peers.wasCut || sources.isOutage
         peers.renew()
         sources.relinquish()
@@ -105,6 +106,8 @@ extension PullPlan {
     }
 
     mutating func pauseEnded(_ now: Instant) -> [Effect] {
+        // No other reader can join a window.
+        if body.window != nil, demand.readers == 0 { return giveUp(.unwanted) }
         guard sources.isOutage else { return ask(now) }
         peers.wasCut = true
         peers.renew()
@@ -130,6 +133,12 @@ extension PullPlan {
             return askNodes()
         }
         let total = progress.total
+        // No digest verifies a window, so the response must be of the whole body's size, unlike a captive portal's.
+        if body.window != nil, answer.total != total, answer.total != nil || answer.offset == 0 {
+            sources.failed(
+                .unusable(upstream: answer.name, reason: "the response is for a body of another size"))
+            return ask(now)
+        }
         let hasOtherSize = body.size == nil && total != nil && answer.total != nil && answer.total != total
         if hasOtherSize, mayDrop { return drop() }
         // The bytes before a window are skipped. Others that were passed on cannot be compared any more.

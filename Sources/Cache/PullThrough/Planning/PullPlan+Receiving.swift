@@ -59,9 +59,11 @@ extension PullPlan {
             progress.offset = extent.end
             progress.hasServerBytes = true
             if isAbandoned(received: extent.end, now) { ending = .unwanted }
-            if body.isDigestNamed, extent.present >= extent.end + Self.worthSkipping {
+            if body.isDigestNamed, extent.present - extent.end >= Self.worthSkipping {
                 ending = .reachedStoredBytes
             }
+            // A server that ignores ranges would send the rest of the body.
+            if body.window != nil, isComplete { ending = .exhausted }
         }
         return changeReception(now) { _, reception in
             reception.note(extent, now)
@@ -131,6 +133,7 @@ extension PullPlan {
         case .peers(let found): return leavePeers(found, because: ending, hasGained: extent.hasGained, now)
         case .partial:
             if isFromNodes, extent.hasGained { progress.hasNodesBytes = true }
+            if isComplete { return finish() }
             return ending == .unwanted && !demand.isWanted(now) ? rest(now) : findPartial()
         }
     }
