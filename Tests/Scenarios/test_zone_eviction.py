@@ -172,7 +172,12 @@ class FullNode(ZoneScenario):
         item, path = image("app"), f"/{MODULE}/@v/v1.0.0.zip"
         self.assertTrue(self.pull(full, item))
         self.assertEqual(full.ask("GET", path).body, archive.getvalue())
-        wait_until(lambda: MODULE in (listed := other.command("ls").stdout) and "v1" in listed and "incomplete" not in listed, "the neighbor has both", 30)
+
+        def has_both():
+            listed = other.command("ls").stdout
+            return f"{MODULE}@v1.0.0" in listed and f"{item.digest[7:19]}:v1" in listed and "incomplete" not in listed
+
+        wait_until(has_both, "the neighbor has both", 30)
         proxy.down = True
         self.assertEqual(self.survivors(other, [item]), [item])
         self.assertEqual([node.ask("GET", path).body == archive.getvalue() for node in (other, full)], [True, True])

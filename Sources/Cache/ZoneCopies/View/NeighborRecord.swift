@@ -1,4 +1,5 @@
 internal import Gossip
+internal import PeerExchange
 internal import Support
 
 /// What this node has learned about one neighbor, and when it has to ask again.
@@ -74,10 +75,23 @@ struct NeighborRecord: Sendable {
         measureAt = result.repetition == .never ? nil : now + delay
     }
 
-    /// - Parameter version: nil if the exchange failed.
-    mutating func noteExchange(at version: Version?, now: ContinuousClock.Instant) {
+    /// - Parameter reply: nil if the member did not respond.
+    mutating func noteExchange(_ reply: PeerReply?, at version: Version, now: ContinuousClock.Instant) {
+        var declared: StoreDeclaration?
+        if case .ok(let bytes)? = reply {
+            var reader = WireReader(bytes)
+            declared = try? StoreDeclaration(from: &reader)
+        }
+        guard declared != nil || reply == .unsupported else {
+            exchanged = nil
+            exchangeAt = now + Self.retries.delay(doublings: failures)
+            failures += 1
+            return
+        }
+        declaration = declared
+        isEarlierRelease = declared == nil
         exchanged = version
-        failures = version == nil ? failures + 1 : 0
-        exchangeAt = now + (version == nil ? Self.retries.delay(doublings: failures - 1) : Self.exchangePause)
+        exchangeAt = now + Self.exchangePause
+        failures = 0
     }
 }

@@ -297,30 +297,21 @@ package final class ZoneView: Sendable {
     private func perform(
         _ step: NeighborRecord.Step, with member: MemberView, at version: NeighborRecord.Version
     ) async {
-        switch step {
-        case .measure:
-            let link = link(to: member)
-            let result = await probe.measure(member)
-            update(member.node) { record in
-                record.note(result, over: link, now: clock.now)
-                record.isBusy = false
-            }
-        case .exchange:
-            let request = ProfileRequest.exchange(await declaration()).encoded
-            let reply = await network.call(
-                .storeProfile, request, at: member.node, within: .small(.seconds(3)))
-            var declared: StoreDeclaration?
-            if case .ok(let bytes)? = reply {
-                var reader = WireReader(bytes)
-                declared = try? StoreDeclaration(from: &reader)
-            }
-            let isAnswered = declared != nil || reply == .unsupported
-            update(member.node) { record in
-                record.noteExchange(at: isAnswered ? version : nil, now: clock.now)
-                if isAnswered { (record.declaration, record.isEarlierRelease) = (declared, declared == nil) }
-                record.isBusy = false
-            }
+        let link = link(to: member)
+        let measured = step == .measure ? await probe.measure(member) : nil
+        // A member becomes local together with its profile, because nothing is handed over to it without one.
+        let exchanges = step == .exchange || measured?.locality == .local
+        let reply = exchanges ? await exchangeProfiles(with: member.node) : nil
+        update(member.node) { record in
+            if let measured { record.note(measured, over: link, now: clock.now) }
+            if exchanges { record.noteExchange(reply, at: version, now: clock.now) }
+            record.isBusy = false
         }
+    }
+
+    private func exchangeProfiles(with node: NodeID) async -> PeerReply? {
+        let request = ProfileRequest.exchange(await declaration()).encoded
+        return await network.call(.storeProfile, request, at: node, within: .small(.seconds(3)))
     }
 
     /// Changes a neighbor's record, and tells the observers if they can see a difference.
