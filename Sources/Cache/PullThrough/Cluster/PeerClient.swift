@@ -218,7 +218,6 @@ extension PeerBody {
     package var estimate: SourceEstimate? { nil }
     package var following: PeerNetwork.Following? { nil }
     package func orderedReader(from offset: Int64, to end: Int64?) -> OrderedReader? { nil }
-    package func orderedReader(from offset: Int64) -> OrderedReader? { orderedReader(from: offset, to: nil) }
 }
 
 /// The result of resolving a mutable name through peers.
