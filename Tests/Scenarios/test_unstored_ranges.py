@@ -196,6 +196,26 @@ class FromUpstream(RangeScenario):
             self.expect_small_ranges(node)
         wait_until_idle(node)
 
+    def test_a_client_that_disconnects_while_it_waits_ends_its_download(self):
+        node = self.small_node()
+        self.registry.flowing.clear()
+        with opened(node) as whole, opened(node, f"{MIB}-{2 * MIB}") as part:
+            self.assertEqual((whole.status, part.status), (200, 206))
+        # The request for the metrics has a connection too.
+        wait_until(lambda: metric(node, "http_connections") == 1, "the node has closed both connections")
+        wait_until_idle(node)
+
+    def test_an_interrupted_range_resumes(self):
+        node = self.small_node()
+        write_body = self.registry.write_body
+
+        def interrupt(request, body):
+            write_body(request, body[: 2 * MIB])
+            request.close_connection = True
+
+        self.registry.write_body = interrupt
+        self.expect_range(node, 5 * MIB + 3, 12 * MIB)
+
     def test_a_prefetch_ends(self):
         node = self.small_node()
         result = node.command("warm", "r.test/public/model:v1", check=False)
@@ -294,8 +314,14 @@ class FromNeighbor(RangeScenario, ClusterScenario):
         self.expect_range(node, MIB, 2 * MIB)
         self.assertGreaterEqual(self.registry.sent, SIZE + MIB)
         self.registry.down = True
-        for ranges in f"{MIB}-{2 * MIB}", "0-999", "-64":
-            with self.subTest(ranges):
+
+        def expect_no_ranges():
+            for ranges in f"{MIB}-{2 * MIB}", "0-999", "-64":
                 self.expect_failure(get(node, ranges))
+
+        expect_no_ranges()
+        with opened(node) as unverified:
+            self.assertEqual(unverified.status, 200)
+            expect_no_ranges()
         self.expect_whole(node)
         self.expect_range(node, 0, SIZE)
