@@ -449,6 +449,13 @@ let topLevel: [Target] = [
 
 // Helpers that use `@testable import` are test targets, so that release builds leave them out.
 let testSupport: [Target] = [
+    program(
+        "DownloadSimulation",
+        [
+            "Support", "FetchPlanning", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
+            "PeerExchange",
+            "PullThrough", "Logging", "NIOCore",
+        ]),
     program("EncoderDigests", ["Support", "Deflate"], optimized),
     library(
         "GossipSimulation", ["Support", "Gossip", "FetchPlanning", "ChunkStore", "PeerExchange"],
@@ -487,6 +494,7 @@ let testSuites: [Target] = [
         "ZoneSimulationTests",
         ["Support", "Gossip", "PeerExchange", "PullThrough", "CopyPlacement", "ZoneCopies", "ServerTesting"],
         optimized),
+    tests("DownloadSimulationTests", ["DownloadSimulation", "ServerTesting"]),
     tests("BandwidthTests", ["Support", "Bandwidth"]),
     tests("DeflateTests", ["Support", "Deflate", "StoreTestSupport"], optimized),
     tests(
