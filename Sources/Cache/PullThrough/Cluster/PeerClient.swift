@@ -55,6 +55,9 @@ package protocol PeerClient: Sendable {
     /// Returns a body that a specific peer has in full, which gossip may not have announced yet.
     func body(_ ask: ContentRequest, at peer: PeerName) async -> (any PeerBody)?
 
+    /// Like `body(_:at:)`, but tells a busy peer from one that lacks the body. It takes no lease.
+    func choose(_ ask: ContentRequest, at peer: PeerName) async -> PeerChoice
+
     /// Returns the neighbors that offer a part of a blob from an unfinished download.
     func partials(of ask: ContentRequest) async -> [PartialTransfer]
 
@@ -94,6 +97,10 @@ extension PeerClient {
     package var members: [PeerMember] { [] }
     package func holders(of ask: ContentRequest, for count: Int64) async -> [SourceEstimate] { [] }
     package func body(_ ask: ContentRequest, at peer: PeerName) async -> (any PeerBody)? { nil }
+    package func choose(_ ask: ContentRequest, at peer: PeerName) async -> PeerChoice {
+        await body(ask, at: peer).map { .peers($0, lease: nil) } ?? .upstream(lease: nil)
+    }
+
     package func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply? {
         nil
     }

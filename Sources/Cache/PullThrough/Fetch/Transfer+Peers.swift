@@ -130,9 +130,12 @@ extension PeerClient {
     /// Chooses the source of a range. Its bytes cannot be verified, so only a trusted neighbor may replace the servers.
     fileprivate func chooseTrustedNeighbor(for ask: ContentRequest) async -> PeerChoice {
         let neighbors = await holders(of: ask, for: 0).filter { $0.kind == .neighbor }.compactMap(\.id.node)
+        var isBusy = false
         for neighbor in neighbors.map(PeerName.init).filter(trusts).prefix(SourceSelection.askedLimit) {
-            if let body = await body(ask, at: neighbor) { return .peers(body, lease: nil) }
+            let choice = await choose(ask, at: neighbor)
+            guard case .upstream(_, let isThisBusy, _) = choice else { return choice }
+            isBusy = isBusy || isThisBusy
         }
-        return .upstream(lease: nil)
+        return .upstream(lease: nil, isBusy: isBusy)
     }
 }

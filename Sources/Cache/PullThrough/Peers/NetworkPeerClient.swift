@@ -116,6 +116,15 @@ package final class NetworkPeerClient: PeerClient {
         return body(transfer, at: node)
     }
 
+    package func choose(_ request: ContentRequest, at peer: PeerName) async -> PeerChoice {
+        guard let node = peer.node else { return .upstream(lease: nil) }
+        return switch await network.offer(request, by: node) {
+        case .cached(let transfer): .peers(body(transfer, at: node), lease: nil)
+        case .busy: .upstream(lease: nil, isBusy: true)
+        case .notYet, .denied: .upstream(lease: nil)
+        }
+    }
+
     package func partials(of request: ContentRequest) async -> [PartialTransfer] {
         await network.partials(of: request)
     }

@@ -23,8 +23,8 @@ struct PeerTries: Sendable {
 
     private(set) var standing: Standing
     private var left: Int
-    /// Whether a further holder has become known since the peers were asked.
-    var hasLateHolder = false
+    /// Whether a holder has become known since the peers were asked, or was left for a server because it was busy.
+    var hasUntriedHolder = false
     /// Whether all servers were unreachable, or the followed peer received nothing, and no bytes have arrived since.
     var wasCut = false
     /// How many more times the download may follow a node that has been granted its lease.
@@ -45,7 +45,7 @@ struct PeerTries: Sendable {
     var arePostponed: Bool { if case .postponed = standing { true } else { false } }
     var isLocalZoneSlow: Bool { if case .passed(true) = standing { true } else { false } }
     /// Whether there are peers to turn to when the servers fail.
-    var areUntried: Bool { arePassed || arePostponed || hasLateHolder }
+    var areUntried: Bool { arePassed || arePostponed || hasUntriedHolder }
 
     mutating func pass(isLocalZoneSlow: Bool = false) {
         standing = .passed(isLocalZoneSlow: isLocalZoneSlow || self.isLocalZoneSlow)
@@ -53,7 +53,7 @@ struct PeerTries: Sendable {
 
     mutating func restore() {
         standing = .restored
-        hasLateHolder = false
+        hasUntriedHolder = false
         renew()
     }
 

@@ -55,6 +55,7 @@ extension PullPlan {
         guard case .receiving(let reception) = state else { return [] }
         var ending: Reception.Ending?
         if case .server = reception.offer {
+            if busyHolders.areLeft { peers.hasUntriedHolder = true }
             busyHolders = BusyHolders()
             progress.offset = extent.end
             progress.hasServerBytes = true

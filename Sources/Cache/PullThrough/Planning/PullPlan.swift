@@ -147,7 +147,7 @@ package struct PullPlan: Sendable {
             guard case .held(let since) = lease else { return [] }
             lease = .lost(heldSince: since)
             return changeReception(now) { _, _ in [] }
-        case .lateHolder: peers.hasLateHolder = true
+        case .lateHolder: peers.hasUntriedHolder = true
         case .displaced: if case .parked = state { return giveUp(.unwanted) }
         case .broke: return giveUp(.broken)
         case .trialEnded(let server, let result, let measured):

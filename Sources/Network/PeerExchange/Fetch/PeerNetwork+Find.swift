@@ -183,6 +183,7 @@ extension PeerNetwork {
         case cached(PeerTransfer)
         /// The member has none of the body, or only a part.
         case notYet
+        case busy
         case denied
     }
 
@@ -190,6 +191,7 @@ extension PeerNetwork {
         switch await transfer(request, from: [node]) {
         case .found(let transfer, _) where transfer.metadata.digest != nil: .cached(transfer)
         case .denied: .denied
+        case .nothing(_, isBusy: true): .busy
         case .found, .nothing: .notYet
         }
     }
