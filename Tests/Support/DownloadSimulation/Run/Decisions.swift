@@ -7,8 +7,10 @@ final class Decisions: Sendable {
 
     struct Summary {
         var events: Set<EventKind> = []
-        /// The bytes that trials have requested.
-        var trialBytes: Int64 = 0
+        /// The bytes that each trial has requested.
+        var trials: [Int64] = []
+        /// The bytes that separate requests for ranges have asked for.
+        var rangeBytes: Int64 = 0
         /// Whether the ranking has preferred another source to peers because of their speed.
         var hasLeftSlowPeers = false
         var hasLeftBusyPeers = false
@@ -19,7 +21,8 @@ final class Decisions: Sendable {
             if event.kind == .passedOver { hasLeftSlowPeers = true }
             for effect in effects {
                 switch effect {
-                case .measure(_, let count, _): trialBytes += count
+                case .measure(_, let count, _): trials.append(count)
+                case .fetchRange(let range): rangeBytes += Int64(range.count)
                 case .close(.outpaced): hasLeftSlowPeers = true
                 case .leaveBusyHolders: hasLeftBusyPeers = true
                 case .giveUp(.unexpected(let kind, let state)): unexpected.append("\(kind) while \(state)")

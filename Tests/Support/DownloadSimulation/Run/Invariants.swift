@@ -62,10 +62,11 @@ struct Invariants {
         let body = scenario.bodies[reader.body]
         let lacksSpace = scenario.has(.smallStore, .fullDisk, at: reader.node)
         if scenario.has(.unreadableDisk, at: reader.node) { return true }
+        // A body that nobody reads is not taken from peers if it cannot be stored.
+        if reader.manner == .prefetches, lacksSpace { return true }
         if scenario.has(.death, at: reader.node), case .upstream = failure { return true }
         switch failure {
         case .mismatch: return hasLiar
-        case .notCached, .store: return reader.manner == .prefetches && lacksSpace
         case .bytesDiffer:
             let mayDiffer = !body.isDigestNamed && (scenario.has(.change) || hasLiar)
             return mayDiffer || lacksSpace && !canResumeUnstored(body) && isInterrupted
@@ -74,7 +75,7 @@ struct Invariants {
                 return scenario.has(.outage, .serverErrors, .cuts) && mayHaveLeftHolders(reader)
             }
             return scenario.has(.outage, .serverErrors) || scenario.has(.cuts) && !scenario.canResume(body)
-        case .cancelled, .tooManyFiles, .unvouched: return false
+        case .notCached, .store, .cancelled, .tooManyFiles, .unvouched: return false
         }
     }
 

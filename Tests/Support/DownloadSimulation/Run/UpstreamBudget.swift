@@ -38,7 +38,9 @@ struct UpstreamBudget {
         guard !decisions.contains(where: { $0.hasLeftSlowPeers || $0.hasLeftBusyPeers }),
             !scenario.has(.corruption, .forgery, .unreadableDisk)
         else { return nil }
-        let overhead = decisions.reduce(Self.probeBytes) { $0 + $1.trialBytes }
+        // A server that ignores ranges has sent a whole segment when a trial ends.
+        let excess = scenario.server.acceptsRanges ? 0 : Int64(Link.largestSegment)
+        let overhead = decisions.flatMap(\.trials).reduce(Self.probeBytes) { $0 + $1 + excess }
         guard scenario.workingHolders(of: body, in: zone).isEmpty else { return overhead }
         // The first node to fetch the body is the holder for the others.
         let sharesOneFetch = nodes.allSatisfy { node in
@@ -49,9 +51,10 @@ struct UpstreamBudget {
             body.isDigestNamed || body.holders.isEmpty && !scenario.has(.cuts)
         else { return nil }
         let readers = scenario.readers.filter { $0.body == index && nodes.contains($0.node) }
-        // A node that loses its readers may discard its bytes, and ranges are not shared with peers.
+        // A node that loses its readers may discard its bytes.
         let restarts = scenario.finishesUnread ? 0 : readers.count { $0.mayLeaveEarly }
-        let ranges = readers.reduce(0) { $0 + Int64($1.range?.count ?? 0) }
+        // Ranges are not shared with peers, and a stream passes over a short one instead of starting a new request.
+        let ranges = decisions.reduce(0) { $0 + $1.rangeBytes }
         // Plain bytes beside a delta may be overtaken by it, but none of them arrives twice.
         let delta = scenario.deltas == nil ? 0 : Int64(Double(body.size) * SimulatedDeltas.share)
         return (body.size + delta) * Int64(1 + restarts) + ranges + overhead
@@ -69,7 +72,7 @@ struct UpstreamBudget {
                 && scenario.nodes(in: zone).allSatisfy { scenario.nodes[$0].uplink >= 50e6 }
         }
         guard hasFastHolders, !isAnyBusy, !scenario.has(.corruption, .forgery) else { return nil }
-        return decisions[node].hasLeftSlowPeers || decisions[node].trialBytes > 0
+        return decisions[node].hasLeftSlowPeers || !decisions[node].trials.isEmpty
             ? "took a fast holder for slow" : nil
     }
 }
