@@ -149,6 +149,9 @@ extension PullPlan {
             sources.differs()
             return ask(now)
         }
+        let isOtherResource =
+            attempt.source != sources.current || answer.offset == 0 && answer.validator != sources.validator
+        if isOtherResource, sureEnd != nil { progress.mayHaveOtherVersion = true }
         let isProbe = attempt.to != nil && body.window == nil
         progress.total = total ?? answer.total
         progress.isContinued = progress.isContinued || answer.offset > 0

@@ -26,6 +26,8 @@ extension PullPlan {
     // MARK: ranges
 
     mutating func want(_ wanted: Range<Int64>, _ now: Instant) -> [Effect] {
+        // Only the main transfer compares versions, so a reader would get a range next to bytes of another one.
+        guard !progress.mayHaveOtherVersion else { return [] }
         guard !isFromNodes, !progress.isPassedOn, sources.forPart() != nil, let range = demand.claim(wanted)
         else { return [] }
         let distance = range.lowerBound - progress.offset

@@ -89,6 +89,8 @@ package struct PullPlan: Sendable {
         var hasRemains = false
         /// Whether a server resumed the body after earlier bytes.
         var isContinued = false
+        /// Whether the bytes beyond the prefix may belong to another version than the one that the server now sends.
+        var mayHaveOtherVersion = false
         var hasServerBytes = false
         var hasNodesBytes = false
         /// The digest that the peers report, for bytes that came only from peers.
