@@ -6,8 +6,12 @@ enum Situation: CaseIterable {
     case dyingHolder
     /// A holder is busy, or slow to answer, while the upstream works.
     case busyHolder
+    /// A holder is busy for so long that it is left for an upstream, which cannot complete the blob.
+    case leftHolder
     /// A fast holder serves a node that pauses.
     case pausedReader
+    /// A node without room reads a range from a holder that becomes busy.
+    case unstoredRange
     /// A neighbor has a part of the blob.
     case neighborsPartial
     /// The holder of the lease pauses while a neighbor follows it.
@@ -18,6 +22,8 @@ enum Situation: CaseIterable {
     case ranges
     /// The upstream replaces a body without a digest during its download.
     case changingBody
+    /// The upstream replaces such a body between the requests for overlapping ranges.
+    case changingRanges
     /// The upstream fails before gossip has named the holder.
     case lateHolder
     /// The only reader of a body without a digest leaves.
@@ -31,11 +37,11 @@ extension Scenario {
     /// Adds the bodies, readers and faults of a situation. Node 0 reads, and node 1 is its neighbor.
     mutating func arrange(_ situation: Situation, _ random: inout SeededRandom) throws {
         let holderSituations: [Situation] = [
-            .slowHolder, .dyingHolder, .busyHolder, .pausedReader, .lateHolder,
+            .slowHolder, .dyingHolder, .busyHolder, .leftHolder, .unstoredRange, .pausedReader, .lateHolder,
         ]
         let isDigestNamed =
             switch situation {
-            case .changingBody, .abandonedBody, .failingDisk: false
+            case .changingBody, .changingRanges, .abandonedBody, .failingDisk: false
             case .busyHolder, .pausedReader, .crowd, .ranges: random.happens(0.7)
             default: true
             }
@@ -65,11 +71,19 @@ extension Scenario {
         case .pausedReader:
             for node in nodes.indices { nodes[node].uplink = 50e6 }
             add(.pause, of: 0, from: Double(1 + random.below(50)) / 1000, lasting: random.pick([1, 4, 9]))
+        case .unstoredRange:
+            add(.smallStore, of: 0)
+            add(.busy, of: 1, from: 0.002, lasting: 0.5)
+            readers[0].range = 500_000..<900_000
         case .neighborsPartial: add(.remains, of: 1, amount: (size * random.number(0.6...0.95)).rounded())
+        case .leftHolder:
+            add(.busy, of: 1, lasting: 8)
+            add(.cuts, amount: (size / 2).rounded())
+            server.acceptsRanges = false
         case .pausedFetcher:
             sites[0].rate = 400e3
             readers.append(Reader(node: 1, body: 0, start: 0.25))
-            add(.pause, of: 0, from: random.pick([0.125, 0.5, 3]), lasting: random.pick([4, 7]))
+            add(.pause, of: 0, from: random.pick([0.125, 0.5, 3]), lasting: random.pick([4, 7, 7, 9]))
         case .crowd:
             readers = nodes.indices.map {
                 Reader(node: $0, body: 0, start: random.happens(0.5) ? 0 : midway())
@@ -86,6 +100,16 @@ extension Scenario {
             let time = midway()
             add(.change, from: time)
             add(.outage, from: time, lasting: 0.25)
+        case .changingRanges:
+            sites[0].rate = 400e3
+            server.hasValidators = true
+            bodies[0].isLarge = true
+            readers = [
+                Reader(node: 0, body: 0, start: 0, range: 600_000..<700_000),
+                Reader(node: 0, body: 0, start: 2, range: 650_000..<800_000),
+                Reader(node: 0, body: 0, start: 2.375, range: 620_000..<750_000),
+            ]
+            add(.change, from: 1)
         case .lateHolder:
             add(.lateGossip, of: 1, amount: 0.25)
             add(.stall, lasting: 0.5)
