@@ -17,12 +17,13 @@ extension Transfer {
         guard let client = coordinator.peers, var wanted = request.peers else {
             return .notOffered(isLeased: false)
         }
-        _ = await findNewHolders()
+        var search = download.search(localZoneFailed: localZoneFailed)
+        search.newHolders = await findNewHolders()
         if case let taker?? = taker { wanted.holders.append(taker) }
         let choice =
             download.window == nil
             ? await client.choose(
-                for: wanted, download.search(localZoneFailed: localZoneFailed),
+                for: wanted, search,
                 leaseTimeout: download.layer?.firstByteTimeout ?? .zero, clock: download.clock)
             : await client.chooseTrustedNeighbor(for: wanted.ask)
         // Neighbors must not wait for a node that cannot serve them.
@@ -72,18 +73,18 @@ extension Transfer {
 
     // MARK: late holders
 
-    /// Returns whether gossip names a holder that it has not named before. It sends nothing.
-    private func findNewHolders() async -> Bool {
-        guard let client = coordinator.peers, let wanted = request.peers else { return false }
-        let before = knownHolders.count
-        knownHolders.formUnion(await client.holders(of: wanted.ask, for: 0).map(\.id))
-        return knownHolders.count > before
+    /// Returns the holders that gossip has not named before. It sends nothing.
+    private func findNewHolders() async -> Set<SourceID> {
+        guard let client = coordinator.peers, let wanted = request.peers else { return [] }
+        let holders = Set(await client.holders(of: wanted.ask, for: 0).map(\.id))
+        defer { knownHolders.formUnion(holders) }
+        return holders.subtracting(knownHolders)
     }
 
     /// Looks for new holders after a source has failed. A neighbor to which this node has just handed the body over has
     /// held no lease, so neither gossip nor the owners may know of it yet.
     func findLateHolder() async -> Bool {
-        if await findNewHolders() { return true }
+        if await !findNewHolders().isEmpty { return true }
         guard knownHolders.isEmpty, download.relay == nil, taker == nil else { return false }
         let found = await coordinator.unstored.taker(of: request.name, within: Self.handoverTimeout)
         taker = .some(found)

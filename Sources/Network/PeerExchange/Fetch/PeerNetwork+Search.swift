@@ -32,8 +32,11 @@ extension PeerNetwork {
     package func decide(_ request: ContentRequest, _ search: SourceSearch = SourceSearch()) async -> Decision
     {
         let size = search.missing ?? Self.usualSize
-        let ranked = await rank(request, search, for: size)
+        var ranked = await rank(request, search, for: size)
         meter.noteRanking(ranked, of: request.subject, size: size)
+        let passesNeighbors = search.localZoneIsSlow
+        var search = search
+        search.admitNewNeighbors(among: &ranked)
         let isBlob = if case .blob = request.subject { true } else { false }
         let result = await seek(request, ranked, search, isRelayed: isBlob) { nodes, hasLease in
             await self.transfer(
@@ -42,7 +45,7 @@ extension PeerNetwork {
         guard let (transfer, node) = result.found else {
             return .upstream(
                 result.lease, isBusy: result.isBusy,
-                passesHolders: result.passesHolders || search.localZoneIsSlow)
+                passesHolders: result.passesHolders || passesNeighbors)
         }
         let source = await gossip.standings(of: [node]).first.map(meter.estimate(of:))
         let following = result.fetchers.first { $0.node == node }.map { fetcher in

@@ -11,6 +11,8 @@ package struct SourceSearch: Sendable {
     package var localZoneFailed = false
     /// The holders in this zone have turned out to be much slower than a server.
     package var localZoneIsSlow = false
+    /// The holders that have become known since the last search. Neither verdict on this zone applies to them.
+    package var newHolders: Set<SourceID> = []
     /// The bucket, the parent or the upstream, if they may be preferred to holders.
     package var servers: [SourceEstimate] = []
     /// The members of this zone for which this node fetches the body as their parent. They wait for it.
@@ -19,4 +21,15 @@ package struct SourceSearch: Sendable {
     package var leaseRequest: LeaseRequest?
 
     package init() {}
+
+    /// If this zone is being left, but a further neighbor has the body by now, searches the zone again without the
+    /// holders that have failed or were slow.
+    package mutating func admitNewNeighbors(among ranked: inout [SourceEstimate]) {
+        guard localZoneFailed || localZoneIsSlow,
+            ranked.contains(where: { $0.kind == .neighbor && newHolders.contains($0.id) })
+        else { return }
+        ranked.removeAll { $0.kind == .neighbor && !newHolders.contains($0.id) }
+        localZoneFailed = false
+        localZoneIsSlow = false
+    }
 }
