@@ -175,6 +175,7 @@ package final class DownloadReader: BodyProducer {
     /// Waits for bytes that may be sent before verification. Returns nil if there are none.
     private func received(_ ingest: Ingest, from position: Int64) async throws -> Range<Int64>? {
         if let total = head.total {
+            if start == 0, end == total, download.isLazy { download.handle(.wantsAll) }
             // A partially fetched body is never verified, so a range far beyond the contiguous prefix is sent
             // as it arrives.
             let bound = download.isLazy(beyond: start) ? total : holdback.limit(contiguousEnd: total)

@@ -189,13 +189,13 @@ actor Transfer {
             fatal = error
             return .broken
         }
-        if sink.sender.writesAnywhere {
+        let isBusy = error as? PeerTransferFailure == .busy
+        if sink.sender.writesAnywhere, !isBusy {
             coordinator.logger.notice(
                 "failed to fetch \(request.name) at byte \(sink.position): \(sink.sender.origin.text): \(error)"
             )
         }
-        return (error as? UpstreamFailure).map { .failed($0) }
-            ?? .peersFailed(isBusy: error as? PeerTransferFailure == .busy)
+        return (error as? UpstreamFailure).map { .failed($0) } ?? .peersFailed(isBusy: isBusy)
     }
 
     private func close(_ ending: Reception.Ending) async {

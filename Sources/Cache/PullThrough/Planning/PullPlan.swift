@@ -261,7 +261,7 @@ package struct PullPlan: Sendable {
         case .parked: return demand.isWanted(now) ? park(now) : giveUp(.unwanted)
         default:
             return changeReception(now) { plan, reception in
-                reception.skip(pause)
+                reception.skip(pause, now: now)
                 // Readers may have seen a server's bytes that are still being written. Their event follows.
                 let isCountKnown = plan.isFromNodes || !measured.isWriting
                 let received = max(measured.received, plan.progress.offset)

@@ -127,9 +127,9 @@ package struct Reception: Sendable {
     mutating func reviewSoon(_ now: Instant) { if ending == nil { nextReview = now } }
 
     /// Leaves out time in which this process did not run.
-    mutating func skip(_ pause: Duration) {
+    mutating func skip(_ pause: Duration, now: Instant) {
         start += pause
-        lastProgress += pause
+        lastProgress = min(lastProgress + pause, now)
         watch?.skip(pause)
         guard case .running(var race) = delta else { return }
         race.skip(pause)
