@@ -51,7 +51,10 @@ extension PeerNetwork {
             case .found(let found):
                 if let value = await accept(found, node, passed) { return .found(value, at: node) }
             case .notCached: break
-            case .busy: isBusy = true
+            case .busy:
+                // It stays a holder, because the member that answers instead may have only a part.
+                isBusy = true
+                return nil
             case .denied: isDenied = true
             case .silent: silent.append(node)
             }
