@@ -42,7 +42,7 @@ struct Invariants {
         let matching = versions.filter { $0.contains(progress.bytes, at: progress.range?.lowerBound ?? 0) }
         switch progress.outcome {
         case nil: return "has not ended within \(Int(Simulation.readerLimit)) s"
-        case .complete where reading.reader.manner == .prefetches: return nil
+        case .complete where reading.reader.manner == .replicates: return nil
         case .complete:
             // Only a whole body can be verified against its digest.
             let isPart = progress.bytes.count < versions[0].size && progress.range != nil
@@ -62,8 +62,7 @@ struct Invariants {
         let body = scenario.bodies[reader.body]
         let lacksSpace = scenario.has(.smallStore, .fullDisk, at: reader.node)
         if scenario.has(.unreadableDisk, at: reader.node) { return true }
-        // A body that nobody reads is not taken from peers if it cannot be stored.
-        if reader.manner == .prefetches, lacksSpace { return true }
+        if scenario.isReplicaWithoutRoom(reader) { return true }
         if scenario.has(.death, at: reader.node), case .upstream = failure { return true }
         switch failure {
         case .mismatch: return hasLiar

@@ -63,7 +63,7 @@ final class Reading: Sendable {
 
     private func read(on node: SimulatedNode) async throws {
         let request = node.request(for: reader.body)
-        if reader.manner == .prefetches {
+        if reader.manner == .replicates {
             if let failure = await node.coordinator.bring(request) { throw failure }
             return
         }

@@ -38,6 +38,8 @@ struct UpstreamBudget {
         guard !decisions.contains(where: { $0.hasLeftSlowPeers || $0.hasLeftBusyPeers }),
             !scenario.has(.corruption, .forgery, .unreadableDisk)
         else { return nil }
+        let readers = scenario.readers.filter { $0.body == index && nodes.contains($0.node) }
+        guard !readers.contains(where: scenario.isReplicaWithoutRoom) else { return nil }
         // A server that ignores ranges has sent a whole segment when a trial ends.
         let excess = scenario.server.acceptsRanges ? 0 : Int64(Link.largestSegment)
         let overhead = decisions.flatMap(\.trials).reduce(Self.probeBytes) { $0 + $1 + excess }
@@ -50,7 +52,6 @@ struct UpstreamBudget {
             !scenario.has(.outage, .serverErrors, .stall, .change),
             body.isDigestNamed || body.holders.isEmpty && !scenario.has(.cuts)
         else { return nil }
-        let readers = scenario.readers.filter { $0.body == index && nodes.contains($0.node) }
         // A node that loses its readers may discard its bytes.
         let restarts = scenario.finishesUnread ? 0 : readers.count { $0.mayLeaveEarly }
         // Ranges are not shared with peers, and a stream passes over a short one instead of starting a new request.
@@ -90,6 +91,11 @@ extension Scenario {
     /// Returns the nodes of a zone that are known to have a body from the start, and that work.
     func workingHolders(of body: Body, in zone: Int) -> [Int] {
         body.holders.filter { nodes[$0].zone == zone && isWorking($0) && !has(.lateGossip, at: $0) }
+    }
+
+    /// A replica that cannot be stored is not taken from peers, so it goes to the server.
+    func isReplicaWithoutRoom(_ reader: Reader) -> Bool {
+        reader.manner == .replicates && has(.smallStore, .fullDisk, at: reader.node)
     }
 
     /// Whether the upstream can continue an interrupted response.

@@ -82,7 +82,7 @@ extension Scenario {
         switch random.below(12) {
         case 0: reader.manner = .stalls(Double(1 + random.below(12)))
         case 1, 2: reader.manner = .leaves((random.number(0...span) * 1000).rounded() / 1000)
-        case 3 where reader.range == nil: reader.manner = .prefetches
+        case 3 where reader.range == nil: reader.manner = .replicates
         default: break
         }
         readers.append(reader)

@@ -48,8 +48,8 @@ struct Scenario: Sendable {
             case stalls(Double)
             /// Disconnects this long after its request.
             case leaves(Double)
-            /// Waits until the body is stored, without reading it.
-            case prefetches
+            /// Waits until the body is stored, without reading it, as for a replica of hosted content.
+            case replicates
         }
 
         let node: Int
