@@ -104,14 +104,14 @@ package struct RateEstimate: Sendable {
     private mutating func add(_ count: Int64, now: GossipTime) {
         sample?.add(count, now: now)
         guard let sample, !isRelayed, sample.bytes >= Self.smallSample, sample.isLong, !sample.isInSlowStart,
-            let rate = sample.peak
+            let rate = sample.leastRate
         else { return }
         last = (rate, now)
     }
 
     private mutating func closeSample() {
         defer { isRelayed = false }
-        guard let sample = sample.take(), let rate = sample.peak,
+        guard let sample = sample.take(), let rate = sample.leastRate,
             sample.bytes >= (sample.isLong ? Self.smallSample : Self.largeSample)
         else { return }
         if isRelayed || sample.isInSlowStart, let known = known(now: sample.end), known > rate { return }

@@ -108,13 +108,14 @@ package struct RateSample: Sendable {
     /// Whether the sample has lasted long enough to show more than a burst.
     package var isLong: Bool { end - start >= leastSpan }
 
-    /// The best rate of any half second, or of one and a half round trips if those are longer; nil if no time has passed.
+    /// The rate that the link has at least, however short the sample is; nil if no time has passed.
     ///
-    /// Over a long round trip, a transfer may end before it has filled the link for long.
-    package var peak: Double? {
+    /// Over a long round trip, a transfer may end soon after slow start, so its best half second counts.
+    package var leastRate: Double? {
         let window = window(of: points[...])
-        let span = max(.milliseconds(500), roundTrip * 3 / 2)
         var best = Self.average(of: window)
+        guard roundTrip * 10 > Self.longestWindow || isInSlowStart(window) else { return best }
+        let span = max(.milliseconds(500), roundTrip * 3 / 2)
         var first = window.startIndex
         for last in window {
             while first + 1 < window.endIndex, last.at - window[first + 1].at >= span { first += 1 }
