@@ -22,6 +22,9 @@ from layer_updates import (
     metric,
 )
 
+# Marks a request for a delta's status. The reply contains all of a small delta.
+STATUS = b"&after="
+
 
 @functools.cache
 def large_builds(size):
@@ -36,6 +39,7 @@ class ShapedLink(Link):
     def __init__(self, node):
         self.megabits, self.flows = None, threading.Event()
         self.held = b"&end="
+        self.burst_seconds = 0.02
         self.flows.set()
         super().__init__(node)
 
@@ -47,7 +51,7 @@ class ShapedLink(Link):
                 if data.startswith(b"GET ") and self.held in data:
                     self.flows.wait(120)
                 if self.megabits:
-                    due = max(due, time.monotonic() - 0.02) + len(data) * 8e-6 / self.megabits
+                    due = max(due, time.monotonic() - self.burst_seconds) + len(data) * 8e-6 / self.megabits
                     time.sleep(max(0, due - time.monotonic()))
                 self.count += len(data)
                 sink.sendall(data)
@@ -93,6 +97,7 @@ class Pacing(UpdateScenario):
 
     def test_a_late_delta_takes_over_from_plain_bytes(self):
         self.start(64, size=40_000_000)
+        self.link.held = STATUS
         pulling = self.pull_with_stalled_delta()
         wait_until(lambda: self.link.count > 5_000_000, "plain bytes arrive")
         self.link.flows.set()
@@ -110,9 +115,11 @@ class Pacing(UpdateScenario):
 
     def test_a_link_of_20_megabits_waits_for_a_late_delta(self):
         self.start(20)
+        # The probe passes at once, so plain bytes measure the link.
+        self.link.burst_seconds = 0.05
+        self.link.held = STATUS
         pulling = self.pull_with_stalled_delta()
-        wait_until(lambda: metric(self.office, "layer_deltas_computed_total") == 1, "the delta is computed")
-        time.sleep(5)
+        time.sleep(3)
         self.link.flows.set()
         self.assertLess(pulling.result(), 0.4)
         self.assert_delta(self.shop, at_most=0.4)
