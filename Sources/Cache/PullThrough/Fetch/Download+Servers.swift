@@ -29,6 +29,9 @@ extension Download {
         search.servers = servers.filter { tries.mayBePassed && $0.kind == .upstream }.map {
             coordinator.meter.estimate(ofServer: $0.source.name, $0.kind)
         }
+        // The wait ends by a comparison with a server.
+        search.awaitsBusyNeighbors =
+            !search.servers.isEmpty && !request.isRefresh && state.withLock { $0.plan.staysWithBusyHolders }
         // A peer may have been measured while the neighbors shared the link. Its transfer shows whether it is slow.
         let neighbors = coordinator.peers?.members.count { $0.isNear && $0.isAlive } ?? 0
         for index in search.servers.indices where !isSlow {

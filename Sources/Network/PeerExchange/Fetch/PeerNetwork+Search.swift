@@ -119,10 +119,19 @@ extension PeerNetwork {
         var result = SearchResult<Value>(passesHolders: plan.passesHolders)
         var event = SourceSelection.Event.start
         var hasClaimed = false
+        var busyNeighbors: [NodeID] = []
         while !Task.isCancelled {
             switch plan.next(event, now: clock.now) {
             case .find(let offered):
-                let nodes = offered.filter { suppliers?.contains($0) ?? true }
+                var nodes = offered.filter { suppliers?.contains($0) ?? true }
+                let isInZone = nodes.allSatisfy(zone.contains)
+                if !isInZone, !busyNeighbors.isEmpty, search.awaitsBusyNeighbors, !result.passesHolders {
+                    return result
+                }
+                // A neighbor's download may fail, and the transfer then waits for the busy holders.
+                if isRelayed, isInZone, !nodes.isEmpty {
+                    nodes += busyNeighbors.filter { !offered.contains($0) }
+                }
                 // Waiting for a lease holder is pointless if its content would not be accepted.
                 switch nodes.isEmpty && !offered.isEmpty ? .denied : await find(nodes, result.lease != nil) {
                 case .found(let found, let node):
@@ -132,6 +141,9 @@ extension PeerNetwork {
                 case .denied: event = .denied
                 case .nothing(let silent, let areBusy):
                     result.isBusy = result.isBusy || areBusy
+                    if areBusy, isInZone, busyNeighbors.isEmpty {
+                        busyNeighbors = nodes.filter { !silent.contains($0) }
+                    }
                     event = .notFound(silent: silent)
                 }
             case .askOwners(let suspected):

@@ -11,6 +11,8 @@ package struct SourceSearch: Sendable {
     package var localZoneFailed = false
     /// The holders in this zone have turned out to be much slower than a server.
     package var localZoneIsSlow = false
+    /// Whether the caller asks busy neighbors again, so that other zones do not replace them yet.
+    package var awaitsBusyNeighbors = false
     /// The holders that have become known since the last search. Neither verdict on this zone applies to them.
     package var newHolders: Set<SourceID> = []
     /// The bucket, the parent or the upstream, if they may be preferred to holders.
