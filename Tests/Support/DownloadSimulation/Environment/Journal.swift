@@ -12,6 +12,8 @@ final class Journal: Sendable {
     struct Facts {
         /// The bytes that nodes have received from the upstream.
         var upstreamBytes: [Traffic: Int64] = [:]
+        /// For each node, the bytes of bodies that it has received from other zones.
+        var remoteBytes: [Int: Int] = [:]
         var openResponses = 0
         /// The peers that were reported for bad data.
         var blamed: Set<Int> = []

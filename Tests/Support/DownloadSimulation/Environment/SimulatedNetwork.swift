@@ -98,6 +98,9 @@ final class SimulatedNetwork: Sendable {
         guard isConnected else { return }
         world.journal.trace(
             caller, "node \(callee): \(Self.summary(of: request)) -> \(Self.summary(of: reply))")
+        if case .bytes = request, world.scenario.nodes[caller].zone != world.scenario.nodes[callee].zone {
+            world.journal.facts.withLock { $0.remoteBytes[caller, default: 0] += size }
+        }
         result.fulfil(reply)
     }
 

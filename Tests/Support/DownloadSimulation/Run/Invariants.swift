@@ -23,7 +23,7 @@ struct Invariants {
             violations += try await self.violations(of: node).map { "node \(node.number) \($0)" }
         }
         let budget = UpstreamBudget(scenario, decisions: simulation.nodes.map(\.decisions.summary))
-        violations += budget.violations(received: facts.upstreamBytes)
+        violations += budget.violations(facts)
         if facts.openResponses > 0 { violations.append("\(facts.openResponses) responses are still open") }
         if simulation.world.time.timerCount > 0 { violations.append("tasks are still running") }
         if !hasLiar, let node = facts.blamed.min() {

@@ -12,19 +12,23 @@ struct UpstreamBudget {
         self.decisions = decisions
     }
 
-    func violations(received: [Journal.Traffic: Int64]) -> [String] {
+    func violations(_ facts: Journal.Facts) -> [String] {
         var violations: [String] = []
         for zone in scenario.sites.indices {
             let nodes = scenario.nodes(in: zone)
             for (index, body) in scenario.bodies.enumerated() {
-                let count = nodes.reduce(0) { $0 + (received[Journal.Traffic(node: $1, body: index)] ?? 0) }
+                let count = nodes.reduce(0) {
+                    $0 + (facts.upstreamBytes[Journal.Traffic(node: $1, body: index)] ?? 0)
+                }
                 guard let limit = limit(forBody: index, in: zone), count > limit else { continue }
                 violations.append(
                     "zone \(zone) fetched \(count) bytes of \(body.name) from the upstream, instead of at most \(limit)"
                 )
             }
             violations += nodes.compactMap { node in
-                needlessChange(by: node, in: zone).map { "node \(node) \($0)" }
+                needlessChange(by: node, in: zone, remoteBytes: facts.remoteBytes[node] ?? 0).map {
+                    "node \(node) \($0)"
+                }
             }
         }
         return violations
@@ -63,7 +67,7 @@ struct UpstreamBudget {
 
     /// Checks that the ranking leaves only holders that are slow or busy. Above all, a pause of the node itself is no
     /// reason.
-    private func needlessChange(by node: Int, in zone: Int) -> String? {
+    private func needlessChange(by node: Int, in zone: Int, remoteBytes: Int) -> String? {
         let others = scenario.nodes.indices.filter { $0 != node }
         let isAnyBusy = others.contains { scenario.has(.busy, .slowAnswers, .pause, .death, at: $0) }
         if decisions[node].hasLeftBusyPeers, !isAnyBusy { return "left holders that were not busy" }
@@ -72,7 +76,12 @@ struct UpstreamBudget {
             return !holders.isEmpty
                 && scenario.nodes(in: zone).allSatisfy { scenario.nodes[$0].uplink >= 50e6 }
         }
-        guard hasFastHolders, !isAnyBusy, !scenario.has(.corruption, .forgery) else { return nil }
+        guard hasFastHolders, !scenario.has(.corruption, .forgery, .unreadableDisk) else { return nil }
+        let hasLeft = scenario.nodes(in: zone).contains {
+            decisions[$0].hasLeftSlowPeers || decisions[$0].hasLeftBusyPeers
+        }
+        if remoteBytes > 0, !hasLeft { return "fetched \(remoteBytes) bytes from another zone" }
+        guard !isAnyBusy else { return nil }
         return decisions[node].hasLeftSlowPeers || !decisions[node].trials.isEmpty
             ? "took a fast holder for slow" : nil
     }

@@ -65,6 +65,10 @@ extension Scenario {
             nodes[1].uplink = 250e3
             sites[0].rate = 400e3
             add(.death, of: 1, from: random.pick([2, 5.5]))
+        case .busyHolder where sites.count > 1:
+            for node in nodes.indices { nodes[node].uplink = 50e6 }
+            bodies[0].holders.append(nodes.count - 1)
+            add(.busy, of: 1, lasting: random.pick([0.25, 1]))
         case .busyHolder where random.happens(0.5):
             add(.busy, of: 1, from: random.pick([0, 0.02]), lasting: random.pick([0.5, 1, 3]))
         case .busyHolder: add(.slowAnswers, of: 1, lasting: 3, amount: random.pick([1, 2.5, 4]))
