@@ -16,6 +16,8 @@ enum Situation: CaseIterable {
     case neighborsPartial
     /// The holder of the lease pauses while a neighbor follows it.
     case pausedFetcher
+    /// A second node wants a blob late in its download, when only the renewed lease names the first.
+    case lateFollower
     /// Several nodes want a blob that none has.
     case crowd
     /// Readers want ranges of a large body, which the store may have no room for.
@@ -88,6 +90,9 @@ extension Scenario {
             sites[0].rate = 400e3
             readers.append(Reader(node: 1, body: 0, start: 0.25))
             add(.pause, of: 0, from: random.pick([0.125, 0.5, 3]), lasting: random.pick([4, 7, 7, 9]))
+        case .lateFollower:
+            sites[0].rate = 300e3
+            readers.append(Reader(node: 1, body: 0, start: 5.5))
         case .crowd:
             readers = nodes.indices.map {
                 Reader(node: $0, body: 0, start: random.happens(0.5) ? 0 : midway())
