@@ -15,7 +15,7 @@ import Upstream
     private func waitUntilLeft(size: Int64, _ change: (inout Measurements) -> Void = { _ in })
         -> (plan: SteppedPlan, waited: Duration)
     {
-        var plan = play(Self.with(Self.nodes(Self.layer)) { $0.size = size }, [Line(.start(), .askNodes())])
+        var plan = play(Self.with(Self.nodes(Self.layer)) { $0.size = size }, [Line(.start(), .askPeers())])
         plan.measured.servers = [SourceEstimate(.server("a"), .upstream, rate: 5e6)]
         change(&plan.measured)
         let start = plan.now
@@ -31,10 +31,10 @@ import Upstream
     @Test func asksABusyHolderAgainInsteadOfTheServer() {
         for body in [Self.layer, Self.module].map(Self.nodes) {
             let lines = [
-                Line(.start(), .askNodes()), Line(Self.busy, .waitForSlot(.milliseconds(100))),
-                Line(.done, .askNodes()), Line(Self.busy, .waitForSlot(.milliseconds(200))),
+                Line(.start(), .askPeers()), Line(Self.busy, .waitForSlot(.milliseconds(100))),
+                Line(.done, .askPeers()), Line(Self.busy, .waitForSlot(.milliseconds(200))),
             ]
-            let again = lines + [Line(.done, .askNodes())]
+            let again = lines + [Line(.done, .askPeers())]
             play(body, again + [Line(.offered(size: 9, digest: nil), .begin(size: 9))])
             // They do not have it any more.
             play(body, again + [Line(.notOffered(isLeased: true), .ask(.init(0)))])
@@ -45,13 +45,13 @@ import Upstream
         var plan = play(
             Self.nodes(Self.layer),
             [
-                Line(.start(), .askNodes()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
-                Line(.done, .fetchFromNodes),
+                Line(.start(), .askPeers()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
+                Line(.done, .fetchFromPeers),
             ])
         for _ in 0..<8 {
             _ = plan.next(.stopped(contiguousEnd: 0, gained: false, isBusy: true), after: .seconds(3))
-            #expect(plan.next(.done) == .askNodes())
-            #expect(plan.next(.offered(size: 9, digest: nil)) == .fetchFromNodes)
+            #expect(plan.next(.done) == .askPeers())
+            #expect(plan.next(.offered(size: 9, digest: nil)) == .fetchFromPeers)
         }
     }
 
@@ -75,15 +75,15 @@ import Upstream
             Issue.record("the plan does not wait: \(plan.step)")
             return
         }
-        #expect(plan.next(.done) == .askNodes())
+        #expect(plan.next(.done) == .askPeers())
         #expect(plan.next(Self.busy) == .ask(.init(0)))
         #expect(plan.next(.failed(Self.away), after: .seconds(240)) == .giveUp(.busy(Self.away)))
     }
 
     @Test func pauseOfThisProcessDoesNotCountAgainstTheHolder() {
-        var plan = play(Self.nodes(Self.layer), [Line(.start(), .askNodes())])
+        var plan = play(Self.nodes(Self.layer), [Line(.start(), .askPeers())])
         _ = plan.next(Self.busy)
-        #expect(plan.next(.done, after: .seconds(60)) == .askNodes())
+        #expect(plan.next(.done, after: .seconds(60)) == .askPeers())
         #expect(plan.next(Self.busy) == .waitForSlot(.milliseconds(200)))
     }
 
@@ -91,7 +91,7 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             [
-                Line(.start(), .askNodes()), Line(Self.busy, .waitForSlot(.milliseconds(100))),
+                Line(.start(), .askPeers()), Line(Self.busy, .waitForSlot(.milliseconds(100))),
                 Line(.done, .giveUp(.unwanted), isWanted: false),
             ])
     }

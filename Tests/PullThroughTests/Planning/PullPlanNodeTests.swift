@@ -11,24 +11,24 @@ import Upstream
         play(
             Self.nodes(Self.module),
             [
-                Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
-                Line(.done, .fetchFromNodes),
+                Line(.start(), .askPeers()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
+                Line(.done, .fetchFromPeers),
                 Line(.stopped(contiguousEnd: 1000, gained: true), .finish(size: 1000)),
             ])
         play(
             Self.nodes(Self.module),
-            [Line(.start(), .askNodes()), Line(.notOffered(isLeased: true), .ask(.init(0)))])
+            [Line(.start(), .askPeers()), Line(.notOffered(isLeased: true), .ask(.init(0)))])
     }
 
     @Test func sourceResumesLayerButComparesModuleAfterPeers() {
         let taken = [
-            Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
-            Line(.done, .fetchFromNodes),
+            Line(.start(), .askPeers()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
+            Line(.done, .fetchFromPeers),
         ]
         play(
             Self.nodes(Self.layer),
             taken + [
-                Line(.stopped(contiguousEnd: 300, gained: true), .askNodes()),
+                Line(.stopped(contiguousEnd: 300, gained: true), .askPeers()),
                 Line(.notOffered(isLeased: true), .ask(.init(0, from: 300))),
                 Line(.answered(offset: 300, total: 1000), .read(300..<1000)),
             ])
@@ -36,7 +36,7 @@ import Upstream
             Self.nodes(Self.module),
             taken + [
                 // Nobody knows of which zip these bytes are.
-                Line(.stopped(contiguousEnd: 300, gained: true), .askNodes()),
+                Line(.stopped(contiguousEnd: 300, gained: true), .askPeers()),
                 Line(.offered(size: 1000, digest: nil), .ask(.init(0))),
                 Line(.answered(total: 1000), .compare(upTo: 300)),
                 Line(.differs, .giveUp(.contradicted(by: 0, at: 300))),
@@ -46,10 +46,10 @@ import Upstream
     @Test func anotherPeerResumesModuleOnlyForIdenticalZip() {
         let (one, other) = (Self.digest("one"), Self.digest("other"))
         let taken = [
-            Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: one), .begin(size: 1000)),
-            Line(.done, .fetchFromNodes), Line(.stopped(contiguousEnd: 300, gained: true), .askNodes()),
+            Line(.start(), .askPeers()), Line(.offered(size: 1000, digest: one), .begin(size: 1000)),
+            Line(.done, .fetchFromPeers), Line(.stopped(contiguousEnd: 300, gained: true), .askPeers()),
         ]
-        play(Self.nodes(Self.module), taken + [Line(.offered(size: 1000, digest: one), .fetchFromNodes)])
+        play(Self.nodes(Self.module), taken + [Line(.offered(size: 1000, digest: one), .fetchFromPeers)])
         play(Self.nodes(Self.module), taken + [Line(.offered(size: 1000, digest: other), .ask(.init(0)))])
         play(
             Self.nodes(Self.layer),
@@ -59,13 +59,13 @@ import Upstream
     @Test func fallsBackToOtherZonesThenSources() {
         func again(_ localZoneFailed: Bool) -> [Line] {
             [
-                Line(.stopped(contiguousEnd: 0, gained: false), .askNodes(localZoneFailed: localZoneFailed)),
-                Line(.offered(size: 9, digest: nil, isLeased: localZoneFailed), .fetchFromNodes),
+                Line(.stopped(contiguousEnd: 0, gained: false), .askPeers(localZoneFailed: localZoneFailed)),
+                Line(.offered(size: 9, digest: nil, isLeased: localZoneFailed), .fetchFromPeers),
             ]
         }
         let first = [
-            Line(.start(), .askNodes()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
-            Line(.done, .fetchFromNodes),
+            Line(.start(), .askPeers()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
+            Line(.done, .fetchFromPeers),
         ]
         #expect(!play(Self.nodes(Self.layer), first + again(false)).plan.isFed)
         #expect(play(Self.nodes(Self.layer), first + again(false) + again(true)).plan.isFed)
@@ -79,13 +79,13 @@ import Upstream
     @Test func retriesPeersForLayerAfterSourceDisconnects() {
         let size = 1000 * Self.mebi
         let lines =
-            [Line(.start(), .askNodes()), Line(.notOffered(isLeased: true), .ask(.init(0)))]
+            [Line(.start(), .askPeers()), Line(.notOffered(isLeased: true), .ask(.init(0)))]
             + reading().dropFirst()
         play(
             Self.nodes(Self.layer),
             lines + [
-                Line(.failed(Self.cut), .askNodes()),
-                Line(.offered(size: size, digest: nil), .fetchFromNodes),
+                Line(.failed(Self.cut), .askPeers()),
+                Line(.offered(size: size, digest: nil), .fetchFromPeers),
             ])
         play(Self.nodes(Self.module), lines + [Line(.failed(Self.cut), .ask(.init(0)))])
     }
@@ -96,10 +96,10 @@ import Upstream
         let unreachable = UpstreamFailure.unreachable(upstream: "a", reason: "no route to host")
         let ask = SteppedPlan.Step.ask(.init(0, from: 1))
         let lines =
-            [Line(.start(), .askNodes()), Line(.notOffered(isLeased: true), .ask(.init(0)))]
+            [Line(.start(), .askPeers()), Line(.notOffered(isLeased: true), .ask(.init(0)))]
             + reading().dropFirst() + [
-                Line(.failed(Self.cut), .askNodes()), Line(.notOffered(isLeased: true), ask),
-                Line(.failed(unreachable), .wait(.seconds(3))), Line(.done, .askNodes(), after: .seconds(3)),
+                Line(.failed(Self.cut), .askPeers()), Line(.notOffered(isLeased: true), ask),
+                Line(.failed(unreachable), .wait(.seconds(3))), Line(.done, .askPeers(), after: .seconds(3)),
             ]
         let answered = SteppedPlan.Outcome.answered(offset: 1, total: size)
         play(
@@ -109,7 +109,7 @@ import Upstream
         play(
             Self.nodes(Self.layer), pauses: [.seconds(3)],
             lines + [
-                Line(.notOffered(isLeased: false), ask), Line(answered, .askNodes()),
+                Line(.notOffered(isLeased: false), ask), Line(answered, .askPeers()),
                 Line(.notOffered(isLeased: false), ask), Line(answered, .read(1..<size)),
             ])
     }
@@ -117,18 +117,18 @@ import Upstream
     /// The node that fetches for all waits for the line, and those who follow it give up just when that is back.
     @Test func failedFollowerRetriesPeersBeforeFetchingAlone() {
         let size = 1000 * Self.mebi
-        let offered = Line(.offered(size: size, digest: nil), .fetchFromNodes)
+        let offered = Line(.offered(size: size, digest: nil), .fetchFromPeers)
         func inVain(_ step: SteppedPlan.Step) -> Line {
             Line(.stopped(contiguousEnd: 1, gained: false), step)
         }
         let ask = SteppedPlan.Step.ask(.init(0, from: 1))
         let answered = SteppedPlan.Outcome.answered(offset: 1, total: size)
         let lines = [
-            Line(.start(), .askNodes()), Line(.offered(size: size, digest: nil), .begin(size: size)),
-            Line(.done, .fetchFromNodes), Line(.stopped(contiguousEnd: 1, gained: true), .askNodes()),
-            offered, inVain(.askNodes()), offered, inVain(.askNodes(localZoneFailed: true)),
-            offered, inVain(.askNodes(localZoneFailed: true)), offered, inVain(ask),
-            Line(answered, .askNodes()), offered,
+            Line(.start(), .askPeers()), Line(.offered(size: size, digest: nil), .begin(size: size)),
+            Line(.done, .fetchFromPeers), Line(.stopped(contiguousEnd: 1, gained: true), .askPeers()),
+            offered, inVain(.askPeers()), offered, inVain(.askPeers(localZoneFailed: true)),
+            offered, inVain(.askPeers(localZoneFailed: true)), offered, inVain(ask),
+            Line(answered, .askPeers()), offered,
         ]
         play(
             Self.nodes(Self.layer),
@@ -137,7 +137,7 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             lines + [
-                inVain(.askNodes(localZoneFailed: true)), offered, inVain(ask),
+                inVain(.askPeers(localZoneFailed: true)), offered, inVain(ask),
                 Line(answered, .read(1..<size)),
             ])
     }
@@ -145,10 +145,10 @@ import Upstream
     @Test func followsOtherNodeAfterEarlyLeaseLoss() {
         let size = 1000 * Self.mebi
         let lines =
-            [Line(.start(), .askNodes()), Line(.notOffered(isLeased: true), .ask(.init(0)))]
+            [Line(.start(), .askPeers()), Line(.notOffered(isLeased: true), .ask(.init(0)))]
             + reading().dropFirst()
         let lost = SteppedPlan.Outcome.received(end: 2, lostLease: true)
-        play(Self.nodes(Self.layer), lines + [Line(lost, .askNodes())])
+        play(Self.nodes(Self.layer), lines + [Line(lost, .askPeers())])
         play(Self.nodes(Self.layer), lines + [Line(lost, .read(2..<size), after: .seconds(6))])
         play(Self.nodes(Self.module), lines + [Line(lost, .read(2..<size))])
     }

@@ -76,7 +76,7 @@ import Upstream
         play(
             body,
             [
-                Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
+                Line(.start(), .askPeers()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
                 Line(.refused, Self.parked),
             ])
     }
@@ -99,8 +99,8 @@ import Upstream
         play(
             body,
             [
-                Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
-                Line(.done, .fetchFromNodes), Line(.stopped(contiguousEnd: 400, gained: true), .askNodes()),
+                Line(.start(), .askPeers()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
+                Line(.done, .fetchFromPeers), Line(.stopped(contiguousEnd: 400, gained: true), .askPeers()),
                 Line(.notOffered(isLeased: false), .ask(.init(0, from: 400, to: 700))),
                 // The server ignores ranges, and the sink skips the bytes before the window.
                 Line(.answered(total: 1000), .read(400..<1000)), Line(.received(end: 500), .read(500..<1000)),

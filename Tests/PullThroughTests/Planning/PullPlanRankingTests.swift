@@ -9,10 +9,10 @@ import Upstream
 
     private func fetching(isLeased: Bool) -> [Line] {
         [
-            Line(.start(), .askNodes()),
+            Line(.start(), .askPeers()),
             Line(
                 .offered(size: 1000, digest: nil, isLeased: isLeased, isRemote: isLeased), .begin(size: 1000)),
-            Line(.done, .fetchFromNodes),
+            Line(.done, .fetchFromPeers),
         ]
     }
 
@@ -29,7 +29,7 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             fetching(isLeased: false) + [
-                Line(.outpaced(contiguousEnd: 300, gained: true), .askNodes()),
+                Line(.outpaced(contiguousEnd: 300, gained: true), .askPeers()),
                 Line(.passedOver(isLeased: true), .ask(.init(0, from: 300))),
             ])
     }
@@ -37,9 +37,9 @@ import Upstream
     @Test func asksHolderThatBecomesKnownBeforeGivingUp() {
         var plan = play(
             Self.nodes(Self.layer),
-            [Line(.start(), .askNodes()), Line(.notOffered(isLeased: true), .ask(.init(0)))])
+            [Line(.start(), .askPeers()), Line(.notOffered(isLeased: true), .ask(.init(0)))])
         plan.handle(.lateHolder)
-        #expect(plan.next(.failed(Self.refused(404))) == .askNodes())
+        #expect(plan.next(.failed(Self.refused(404))) == .askPeers())
         guard case .giveUp = plan.next(.notOffered(isLeased: true)) else {
             Issue.record("the peers are asked more than once for one new holder")
             return
@@ -48,11 +48,11 @@ import Upstream
 
     @Test func restartAfterBadDataAsksPeersOnceTheSourceHasFailed() {
         play(
-            Self.with(Self.nodes(Self.layer)) { $0.asksNodesLast = true },
+            Self.with(Self.nodes(Self.layer)) { $0.asksPeersLast = true },
             [
-                Line(.start(), .ask(.init(0))), Line(.failed(Self.refused(404)), .askNodes()),
+                Line(.start(), .ask(.init(0))), Line(.failed(Self.refused(404)), .askPeers()),
                 Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
-                Line(.done, .fetchFromNodes),
+                Line(.done, .fetchFromPeers),
                 Line(.stopped(contiguousEnd: 1000, gained: true), .finish(size: 1000)),
             ])
     }
@@ -61,11 +61,11 @@ import Upstream
         play(
             Self.with(Self.nodes(Self.layer)) { $0.fallsBack = [true, false] },
             [
-                Line(.start(), .askNodes()), Line(.passedOver(isLeased: true), .ask(.init(0))),
+                Line(.start(), .askPeers()), Line(.passedOver(isLeased: true), .ask(.init(0))),
                 Line(.failed(Self.refused(404)), .ask(.init(1))),
-                Line(.failed(Self.refused(404)), .askNodes()),
+                Line(.failed(Self.refused(404)), .askPeers()),
                 Line(.offered(size: 1000, digest: nil, isLeased: true), .begin(size: 1000)),
-                Line(.done, .fetchFromNodes),
+                Line(.done, .fetchFromPeers),
                 Line(.stopped(contiguousEnd: 1000, gained: true), .finish(size: 1000)),
             ])
     }

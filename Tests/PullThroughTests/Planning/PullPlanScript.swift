@@ -36,7 +36,7 @@ extension PullPlanScript {
         return body
     }
 
-    static func nodes(_ body: PullPlan.Body) -> PullPlan.Body { with(body) { $0.asksNodes = true } }
+    static func nodes(_ body: PullPlan.Body) -> PullPlan.Body { with(body) { $0.asksPeers = true } }
 
     static func refused(_ status: Int) -> UpstreamFailure {
         .refused(UpstreamErrorResponse(upstream: "a", status: status))

@@ -156,7 +156,7 @@ import Upstream
         let size = 1000 * Self.mebi
         play(
             Self.nodes(Self.layer),
-            [Line(.start(), .askNodes()), Line(.notOffered(isLeased: false), .ask(.init(0)))]
+            [Line(.start(), .askPeers()), Line(.notOffered(isLeased: false), .ask(.init(0)))]
                 + reading().dropFirst()
                 + [
                     Line(.refused, .read(1..<size)), Line(.received(end: 2), .read(2..<size)),
@@ -175,21 +175,21 @@ import Upstream
 
     @Test func relaysFromPeersWhenStoreIsFull() {
         let offered = [
-            Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
+            Line(.start(), .askPeers()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
         ]
         play(
             Self.nodes(Self.layer),
             offered + [
-                Line(.refused, .fetchFromNodes),
+                Line(.refused, .fetchFromPeers),
                 Line(.stopped(contiguousEnd: 1000, gained: true), .finish(size: 1000)),
             ])
         // The disk fills up during the transfer, and then the peers fail.
         play(
             Self.nodes(Self.layer),
             offered + [
-                Line(.done, .fetchFromNodes),
-                Line(.refused, .fetchFromNodes),
-                Line(.stopped(contiguousEnd: 700, gained: true), .askNodes()),
+                Line(.done, .fetchFromPeers),
+                Line(.refused, .fetchFromPeers),
+                Line(.stopped(contiguousEnd: 700, gained: true), .askPeers()),
                 Line(.notOffered(isLeased: false), .ask(.init(0, from: 700))),
                 Line(.answered(offset: 700, total: 1000), .read(700..<1000)),
             ])
@@ -199,7 +199,7 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             [
-                Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
+                Line(.start(), .askPeers()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
                 Line(.notAdmitted, .ask(.init(0))), Line(.answered(total: 1000), .begin(size: 1000)),
                 Line(.refused, .read(0..<1000)),
             ])
@@ -214,8 +214,8 @@ import Upstream
         let nodes = play(
             Self.nodes(Self.module),
             [
-                Line(.start(), .askNodes()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
-                Line(.done, .fetchFromNodes),
+                Line(.start(), .askPeers()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
+                Line(.done, .fetchFromPeers),
                 Line(.stopped(contiguousEnd: 9, gained: true), .finish(size: 9)),
             ])
         #expect(nodes.plan.mayAvoidMismatch)

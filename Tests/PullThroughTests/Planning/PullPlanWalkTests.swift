@@ -42,7 +42,7 @@ private struct PullWalk {
     /// The build that answers at present, and the next part of it.
     private var answer = (source: 0, build: 0, next: 0)
     private var node = 0
-    private var isPassedOn = false
+    private var isRelayed = false
 
     init(seed: UInt64, isDigestNamed: Bool) {
         var random = SeededRandom(seed: seed)
@@ -58,8 +58,8 @@ private struct PullWalk {
                     hasValidator: .random(using: &random), knowsRanges: .random(using: &random),
                     knowsIfRange: .random(using: &random)))
         }
-        body.asksNodes = .random(using: &random)
-        body.asksNodesLast = .random(in: 0..<4, using: &random) == 0
+        body.asksPeers = .random(using: &random)
+        body.asksPeersLast = .random(in: 0..<4, using: &random) == 0
         body.fillLimit = .random(in: 0...2 * Self.size, using: &random)
         body.firstByte = max(0, .random(in: -Self.size..<Self.size, using: &random))
         plan = SteppedPlan(body)
@@ -73,12 +73,12 @@ private struct PullWalk {
             _ = plan.next(event, isWanted: !happens(1, in: 20), after: .milliseconds(10))
             if happens(1, in: 10) { want() }
             switch plan.step {
-            case .askNodes: event = askNodes()
-            case .fetchFromNodes: event = fetchFromNodes()
+            case .askPeers: event = askPeers()
+            case .fetchFromPeers: event = fetchFromPeers()
             case .ask(let ask): event = open(ask)
             case .begin:
-                isPassedOn = happens(1, in: 20)
-                event = isPassedOn ? .refused : .done
+                isRelayed = happens(1, in: 20)
+                event = isRelayed ? .refused : .done
             case .compare(let end): event = compare(upTo: Int(end / Self.part))
             case .read(let range): event = read(at: range.lowerBound)
             case .wait, .waitForSlot, .drop: event = .done
@@ -107,7 +107,7 @@ private struct PullWalk {
 
     // MARK: nodes
 
-    private mutating func askNodes() -> SteppedPlan.Outcome {
+    private mutating func askPeers() -> SteppedPlan.Outcome {
         if happens(1, in: 10) { return .passedOver(isLeased: happens(1, in: 2)) }
         guard happens(1, in: 2) else {
             return .notOffered(isLeased: happens(1, in: 2), isBusy: happens(1, in: 4))
@@ -116,9 +116,9 @@ private struct PullWalk {
         return .offered(size: Self.size, digest: happens(1, in: 2) ? Digest(of: [UInt8(node)]) : nil)
     }
 
-    private mutating func fetchFromNodes() -> SteppedPlan.Outcome {
+    private mutating func fetchFromPeers() -> SteppedPlan.Outcome {
         var missing = parts.indices.filter { parts[$0] == nil }
-        if !isPassedOn { missing.shuffle(using: &random) }
+        if !isRelayed { missing.shuffle(using: &random) }
         let brought = missing.prefix(max(0, .random(in: -20...Self.count, using: &random)))
         for part in brought { parts[part] = node }
         if happens(1, in: 6) {
@@ -155,8 +155,8 @@ private struct PullWalk {
         #expect(Int64(answer.next) * Self.part == offset, "bytes are put elsewhere: seed \(seed)")
         if answer.next == parts.count { return .ended }
         if happens(1, in: 8) { return .failed(Self.cut) }
-        if !isPassedOn, happens(1, in: 60) {
-            isPassedOn = true
+        if !isRelayed, happens(1, in: 60) {
+            isRelayed = true
             return .refused
         }
         if let cached = parts[answer.next], cached != answer.build { return .differs }
@@ -164,7 +164,7 @@ private struct PullWalk {
         answer.next += 1
         return .received(
             end: Int64(answer.next) * Self.part,
-            present: Int64(isPassedOn ? answer.next : front) * Self.part, lostLease: happens(1, in: 30))
+            present: Int64(isRelayed ? answer.next : front) * Self.part, lostLease: happens(1, in: 30))
     }
 
     /// A reader wants a part that is not there.

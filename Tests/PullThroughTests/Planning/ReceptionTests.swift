@@ -22,7 +22,7 @@ import Upstream
         init(_ events: PullPlan.Event...) {
             var body = PullPlan.Body()
             body.isDigestNamed = true
-            body.asksNodes = true
+            body.asksPeers = true
             body.size = size
             plan = PullPlan(body)
             measured.servers = [SourceEstimate(server, .upstream)]
@@ -146,7 +146,7 @@ import Upstream
         run.run(for: 2.2)
         #expect(run.take() == [.stop(.plain)])
         run.end(.plain, .stopped)
-        #expect(run.take().last == .askNodes())
+        #expect(run.take().last == .askPeers())
     }
 
     @Test func peerCountsAsAReaderForThreeSeconds() {
@@ -209,7 +209,7 @@ import Upstream
         run.run(for: 20)
         #expect(run.take() == [.steerDelta(.continueAlone), .start(.delta)])
         run.end(.delta, .failed(Self.cut))
-        #expect(run.take() == [.close(.peersFailed(isBusy: false)), .askNodes()])
+        #expect(run.take() == [.close(.peersFailed(isBusy: false)), .askPeers()])
     }
 
     @Test(arguments: [(1e6, true), (10e6, false)]) func onlyASlowNeighborIsAskedForADelta(

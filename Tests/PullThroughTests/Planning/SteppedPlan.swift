@@ -32,8 +32,8 @@ struct SteppedPlan {
 
     /// What the plan waits for.
     enum Step: Equatable {
-        case askNodes(localZoneFailed: Bool = false)
-        case fetchFromNodes
+        case askPeers(localZoneFailed: Bool = false)
+        case fetchFromPeers
         case ask(SourcePlan.Attempt)
         case begin(size: Int64?)
         case compare(upTo: Int64)
@@ -136,12 +136,12 @@ struct SteppedPlan {
     var step: Step {
         let progress = plan.progress
         return switch plan.state {
-        case .searching(let localZoneFailed): .askNodes(localZoneFailed: localZoneFailed)
+        case .searching(let localZoneFailed): .askPeers(localZoneFailed: localZoneFailed)
         case .asking(let attempt): .ask(attempt)
         case .discardingRemains: .drop
         case .admittingReaders: .begin(size: progress.total)
         case .comparing: .compare(upTo: progress.offset)
-        case .receiving where plan.isFromNodes: .fetchFromNodes
+        case .receiving where plan.isFromPeers: .fetchFromPeers
         case .receiving:
             .read(progress.offset..<max(progress.offset, min(progress.total ?? .max, plan.body.limit)))
         case .pausing(let end): .wait(end - now)

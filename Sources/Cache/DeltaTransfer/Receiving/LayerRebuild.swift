@@ -50,6 +50,9 @@ actor LayerRebuild: DeltaSupply {
     }
 
     func handle(_ command: DeltaCommand) async {
+        if command == .abandon || command == .plainRuns(true) || command == .plainRuns(false) {
+            await log(command)
+        }
         switch command {
         case .request: await fetch.handle(.wantDelta)
         case .plainRuns(let runs): meter = runs && sender != .server ? meter ?? SenderLink.Stream(link) : nil
@@ -61,6 +64,16 @@ actor LayerRebuild: DeltaSupply {
             await fetch.handle(.interrupted)
         case .abandon: await stop(isComplete: false)
         }
+    }
+
+    private func log(_ command: DeltaCommand) async {
+        let now = await status.progress
+        fetch.context.logger.debug(
+            "pacing \(fetch.name.digest): \(command) after \(Int(now.time * 1000)) ms",
+            metadata: [
+                "rebuilt": "\(now.rebuilt)", "delta_bytes": "\(now.deltaBytes)",
+                "link_rate": "\((now.linkRate ?? 0).rounded())",
+            ])
     }
 
     func close(_ ending: Reception.Ending, isComplete: Bool) async {

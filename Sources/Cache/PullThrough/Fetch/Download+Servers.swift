@@ -26,7 +26,7 @@ extension Download {
         let isSlow = tries.isLocalZoneSlow
         search.localZoneIsSlow = isSlow
         // A bucket may lack the body, so it replaces peers only after a trial.
-        search.servers = servers.filter { tries.mayBePassed && $0.kind == .upstream }.map {
+        search.servers = servers.filter { tries.mayBePassedOver && $0.kind == .upstream }.map {
             coordinator.meter.estimate(ofServer: $0.source.name, $0.kind)
         }
         // The wait ends by a comparison with a server.
@@ -38,8 +38,8 @@ extension Download {
             search.servers[index].rate = search.servers[index].rate.map { $0 / Double(1 + min(neighbors, 7)) }
         }
         // A node that has left slow peers follows no zone again, unless the faster source has failed.
-        search.leaseRequest = tries.arePassed || relay != nil ? nil : leaseRequest()
-        if tries.mayBePassed { search.leaseRequest?.abandoned = tries.abandoned }
+        search.leaseRequest = tries.arePassedOver || relay != nil ? nil : leaseRequest()
+        if tries.mayBePassedOver { search.leaseRequest?.abandoned = tries.abandoned }
         return search
     }
 

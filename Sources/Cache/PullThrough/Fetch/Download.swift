@@ -86,7 +86,7 @@ package final class Download: Sendable {
         Array($0)
     }
     /// False after peers sent bad data. They are then asked only if the sources fail.
-    let prefersNodes: Bool
+    let prefersPeers: Bool
     /// Earlier downloads that may still be saving their partial data.
     private let predecessors: Mutex<[Download]>
 
@@ -95,7 +95,7 @@ package final class Download: Sendable {
     ///   - count: the number of bytes that it needs; nil for the rest of the body.
     init(
         _ request: FetchRequest, coordinator: FetchCoordinator, firstByte: Int64 = 0, count: Int64? = nil,
-        window: Range<Int64>? = nil, prefersNodes: Bool = true, predecessors: [Download] = []
+        window: Range<Int64>? = nil, prefersPeers: Bool = true, predecessors: [Download] = []
     ) {
         (effects, queue) = AsyncStream.makeStream()
         originalRequest = request
@@ -114,7 +114,7 @@ package final class Download: Sendable {
         self.request = request
         flow = Flow(size: request.size)
         self.coordinator = coordinator
-        self.prefersNodes = prefersNodes
+        self.prefersPeers = prefersPeers
         self.predecessors = Mutex(predecessors)
         var body = PullPlan.Body()
         body.fallsBack = request.sources.map(\.onAnyFailure)
@@ -122,8 +122,8 @@ package final class Download: Sendable {
         (body.size, body.limit, body.fillLimit) = (request.size, request.limit, request.fillLimit)
         (body.firstByte, body.firstCount) = (firstByte, count)
         body.window = window
-        body.asksNodes = coordinator.peers != nil && request.peers != nil
-        body.asksNodesLast = !prefersNodes
+        body.asksPeers = coordinator.peers != nil && request.peers != nil
+        body.asksPeersLast = !prefersPeers
         body.isForNobody = request.isRefresh
         body.isOfPull = request.expected != nil && request.size != nil
         state = Mutex(State(plan: PullPlan(body, policy: coordinator.policy)))
@@ -193,7 +193,7 @@ package final class Download: Sendable {
     @discardableResult
     func handle(_ event: PullPlan.Event, _ state: inout State) -> [PullPlan.Effect] {
         let effects = state.plan.handle(event, now: clock.now)
-        if state.plan.peers.arePassed, !exchange(&state.isOutpaced, with: true) {
+        if state.plan.peers.arePassedOver, !exchange(&state.isOutpaced, with: true) {
             coordinator.metrics.outpaced.add()
         }
         if effects.contains(where: \.isGivingUp) { state.isClosed = true }
@@ -263,8 +263,8 @@ package final class Download: Sendable {
     }
 
     /// Whether the next download asks peers first. False after peers sent bad data.
-    var successorPrefersNodes: Bool {
-        !isWorthRestarting || prefersNodes && !state.withLock { $0.plan.progress.hasNodesBytes }
+    var successorPrefersPeers: Bool {
+        !isWorthRestarting || prefersPeers && !state.withLock { $0.plan.progress.hasPeerBytes }
     }
 
     /// Returns whether the download is closed and may still be saving bytes of `digest` for a successor.

@@ -49,7 +49,7 @@ extension DownloadSink {
             }
             verdict = try await feed.verifier.conclude(size: size, source: sender.origin, file: feed.file)
         } catch {
-            if download.state.withLock({ $0.plan.progress.hasNodesBytes }) {
+            if download.state.withLock({ $0.plan.progress.hasPeerBytes }) {
                 coordinator.badlyRelayed.withLock {
                     $0.set((), for: request.name, until: download.clock.now + .seconds(600))
                 }

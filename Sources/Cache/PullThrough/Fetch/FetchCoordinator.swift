@@ -151,7 +151,7 @@ public final class FetchCoordinator: Sendable {
             // before the restart must avoid them too.
             let download = Download(
                 request, coordinator: self, firstByte: firstByte, count: count,
-                prefersNodes: before?.successorPrefersNodes ?? true, predecessors: ending)
+                prefersPeers: before?.successorPrefersPeers ?? true, predecessors: ending)
             let subscription = download.subscribeFirst()
             downloads[request.key] = download
             return (subscription, download)
@@ -183,7 +183,7 @@ public final class FetchCoordinator: Sendable {
                 // After bad data, fetch the body again from the start, so that the next request finds it.
                 guard restarts > 0, download.isWorthRestarting else { return nil }
                 let again = Download(
-                    download.originalRequest, coordinator: self, prefersNodes: download.successorPrefersNodes)
+                    download.originalRequest, coordinator: self, prefersPeers: download.successorPrefersPeers)
                 downloads[download.request.key] = again
                 return again
             }

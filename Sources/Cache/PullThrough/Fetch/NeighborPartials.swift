@@ -35,7 +35,7 @@ final class NeighborPartials: Sendable {
     /// - Returns: whether they have bytes that `ingest` lacks.
     func find(for download: Download, having ingest: Ingest?) async -> Bool {
         let (request, coordinator) = (download.request, download.coordinator)
-        guard let expected = request.expected, let wanted = request.peers, download.prefersNodes,
+        guard let expected = request.expected, let wanted = request.peers, download.prefersPeers,
             request.size ?? .max > PeerExchange.pieceLength,
             state.withLock({ $0.waiting == nil }), download.relay == nil, download.window == nil,
             coordinator.wrongPartials.withLock({ $0.value(for: expected, now: download.clock.now) == nil })

@@ -19,7 +19,7 @@ struct ReceivedParts {
     /// - Parameter attempt: the request that is about to be sent to a source.
     /// - Returns: nil if its response cannot be combined with bytes from peers.
     init?(of download: Download, _ ingest: Ingest?, before attempt: SourcePlan.Attempt) {
-        guard let expected = download.request.expected, download.prefersNodes, attempt.to == nil,
+        guard let expected = download.request.expected, download.prefersPeers, attempt.to == nil,
             attempt.from == ingest?.contiguousEnd ?? 0, download.relay == nil,
             let pieces = download.coordinator.peers?.begunPieces
         else { return nil }

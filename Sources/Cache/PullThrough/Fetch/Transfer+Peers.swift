@@ -9,7 +9,7 @@ extension Transfer {
     /// How long a download whose sources fail waits for a neighbor that is taking the body from this node.
     private static let handoverTimeout = Duration.seconds(1)
 
-    func askNodes(_ localZoneFailed: Bool) async -> PullPlan.Event {
+    func askPeers(_ localZoneFailed: Bool) async -> PullPlan.Event {
         await closeSource()
         // Release the lease before requesting a new one. The owner would take a later release for the end of
         // the new lease.
@@ -27,17 +27,17 @@ extension Transfer {
                 leaseTimeout: download.layer?.firstByteTimeout ?? .zero, clock: download.clock)
             : await client.chooseTrustedNeighbor(for: wanted.ask)
         // Neighbors must not wait for a node that cannot serve them.
-        let isPassedOn = download.relay != nil
+        let isRelayed = download.relay != nil
         switch choice {
         case .peers(let body, let lease):
-            download.lease.replace(with: isPassedOn ? nil : lease)
-            guard request.admits(body.metadata), !isPassedOn || canRelay(from: body) else {
+            download.lease.replace(with: isRelayed ? nil : lease)
+            guard request.admits(body.metadata), !isRelayed || canRelay(from: body) else {
                 return .notOffered(isLeased: lease != nil)
             }
             peers = body
             return .offered(await offer(of: body, isLeased: lease != nil))
         case .upstream(let lease, let isBusy, let passesHolders):
-            download.lease.replace(with: isPassedOn ? nil : lease)
+            download.lease.replace(with: isRelayed ? nil : lease)
             return passesHolders
                 ? .passedOver(isLeased: lease != nil) : .notOffered(isLeased: lease != nil, isBusy: isBusy)
         }
@@ -114,7 +114,7 @@ extension Transfer {
     }
 
     func findPartial() async -> PullPlan.Event {
-        let followsPeer = download.state.withLock { $0.plan.isFromNodes }
+        let followsPeer = download.state.withLock { $0.plan.isFromPeers }
         guard let file = sink.file, followsPeer || download.layer?.savesBytes != true,
             let supply = await download.partials.next(
                 for: download, size: file.size, followsPeer: followsPeer)

@@ -65,7 +65,7 @@ actor Transfer {
 
     private func perform(_ effect: PullPlan.Effect) async {
         switch effect {
-        case .askNodes(let localZoneFailed): report { await $0.askNodes(localZoneFailed) }
+        case .askPeers(let localZoneFailed): report { await $0.askPeers(localZoneFailed) }
         case .ask(let attempt): report { await $0.ask(attempt) }
         case .begin(let size): report { try await $0.begin(size) }
         case .compare(let end): report { try await $0.compare(upTo: end) }

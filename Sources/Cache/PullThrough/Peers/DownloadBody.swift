@@ -44,7 +44,7 @@ final class DownloadBody: LocalBody {
 
     var isFollowing: Bool {
         subscription.download.arriving.isSupplied
-            && subscription.download.state.withLock { $0.plan.isFromNodes }
+            && subscription.download.state.withLock { $0.plan.isFromPeers }
     }
 
     var present: [Range<Int64>] { ingest.present }

@@ -9,7 +9,7 @@ struct BusyHolders: Sendable {
     typealias Instant = ContinuousClock.Instant
 
     /// The longest wait before a response has begun. containerd waits 30 seconds for one.
-    static let headTimeout = Duration.seconds(20)
+    static let responseTimeout = Duration.seconds(20)
     /// The bytes for which a body of unknown size is ranked.
     private static let usualSize: Int64 = 64 << 10
     /// A server's link is taken to be shared with at most this many neighbors.

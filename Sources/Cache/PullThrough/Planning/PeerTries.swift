@@ -40,12 +40,12 @@ struct PeerTries: Sendable {
     var hasTriesLeft: Bool { left > 0 }
     var isFirstTry: Bool { left == Self.all }
     var hasLocalZoneFailed: Bool { left <= Self.remote }
-    var mayBePassed: Bool { if case .restored = standing { false } else { true } }
-    var arePassed: Bool { if case .passed = standing { true } else { false } }
+    var mayBePassedOver: Bool { if case .restored = standing { false } else { true } }
+    var arePassedOver: Bool { if case .passed = standing { true } else { false } }
     var arePostponed: Bool { if case .postponed = standing { true } else { false } }
     var isLocalZoneSlow: Bool { if case .passed(true) = standing { true } else { false } }
     /// Whether there are peers to turn to when the servers fail.
-    var areUntried: Bool { arePassed || arePostponed || hasUntriedHolder }
+    var areUntried: Bool { arePassedOver || arePostponed || hasUntriedHolder }
 
     mutating func pass(isLocalZoneSlow: Bool = false) {
         standing = .passed(isLocalZoneSlow: isLocalZoneSlow || self.isLocalZoneSlow)

@@ -4,25 +4,25 @@ import Upstream
 /// Chooses the next sender: peers if they may continue the received bytes, and servers otherwise.
 extension PullPlan {
     mutating func choose(_ now: Instant) -> [Effect] {
-        guard mayAskNodes, peers.hasTriesLeft else { return askSources(now) }
-        return askNodes(localZoneFailed: peers.hasLocalZoneFailed)
+        guard mayAskPeers, peers.hasTriesLeft else { return askSources(now) }
+        return askPeers(localZoneFailed: peers.hasLocalZoneFailed)
     }
 
     // MARK: peers
 
-    var mayAskNodes: Bool {
-        guard body.asksNodes else { return false }
+    var mayAskPeers: Bool {
+        guard body.asksPeers else { return false }
         // A node that passes a server's bytes on has no lease any more, and its neighbors may be following it.
-        if progress.isPassedOn { return body.isDigestNamed && !progress.hasServerBytes }
+        if progress.isRelayed { return body.isDigestNamed && !progress.hasServerBytes }
         return body.isDigestNamed || sources.current == nil
     }
 
     /// Whether peers that were passed over could continue the body.
-    var mayReturnToNodes: Bool { peers.arePassed && mayAskNodes }
+    var mayReturnToPeers: Bool { peers.arePassedOver && mayAskPeers }
 
-    mutating func askNodes(localZoneFailed: Bool = false) -> [Effect] {
+    mutating func askPeers(localZoneFailed: Bool = false) -> [Effect] {
         state = .searching(localZoneFailed: localZoneFailed)
-        return [.askNodes(localZoneFailed: localZoneFailed)]
+        return [.askPeers(localZoneFailed: localZoneFailed)]
     }
 
     mutating func offered(_ found: SupplyOffer.Peers, _ now: Instant) -> [Effect] {
@@ -32,25 +32,25 @@ extension PullPlan {
         }
         offer = .peers(found)
         lease = found.isLeased ? .held(since: now) : .none
-        progress.nodesDigest = found.digest
+        progress.peersDigest = found.digest
         progress.total = progress.total ?? found.size
         return proceed(now)
     }
 
     private func continuesBody(_ found: SupplyOffer.Peers) -> Bool {
         guard found.size == nil || progress.total == nil || found.size == progress.total else { return false }
-        return body.isDigestNamed || !progress.hasNodesBytes
-            || found.digest != nil && found.digest == progress.nodesDigest
+        return body.isDigestNamed || !progress.hasPeerBytes
+            || found.digest != nil && found.digest == progress.peersDigest
     }
 
     // MARK: busy holders
 
     /// Whether busy holders are still preferred to servers.
-    var staysWithBusyHolders: Bool { !busyHolders.areLeft && !peers.arePassed }
+    var staysWithBusyHolders: Bool { !busyHolders.areLeft && !peers.arePassedOver }
 
     /// Releases the lease, so that others can fetch the body, and waits. Returns nil if there is no point in waiting.
     mutating func awaitBusyHolders(_ now: Instant) -> [Effect]? {
-        guard mayAskNodes, !body.isForNobody,
+        guard mayAskPeers, !body.isForNobody,
             let pause = busyHolders.nextPause(now, within: policy.retryWindow)
         else { return nil }
         state = .awaitingBusyHolders(until: now + pause)
@@ -60,12 +60,12 @@ extension PullPlan {
 
     mutating func askBusyHoldersAgain(_ measured: Measurements, _ now: Instant) -> [Effect] {
         let goesOnAlone = progress.begun != nil && continuesWithoutReaders(received: progress.offset)
-        guard demand.isWanted(now) || goesOnAlone else { return rest(now) }
+        guard demand.isWanted(now) || goesOnAlone else { return endOrPark(now) }
         peers.wasCut = peers.wasCut || sources.isOutage
         peers.renew()
         sources.relinquish()
         // Half of the retry window is left for the servers.
-        let limit = progress.begun == nil ? BusyHolders.headTimeout : policy.retryWindow / 2
+        let limit = progress.begun == nil ? BusyHolders.responseTimeout : policy.retryWindow / 2
         let missing = progress.total.map { $0 - progress.offset }
         guard busyHolders.review(measured, missing: missing, limit: limit, now: now) else {
             return choose(now)
@@ -83,7 +83,7 @@ extension PullPlan {
     }
 
     mutating func ask(_ now: Instant) -> [Effect] {
-        let hasUntriedNodes = peers.areUntried && mayAskNodes
+        let hasUntriedPeers = peers.areUntried && mayAskPeers
         switch sources.next(from: progress.offset, now: now) {
         case .ask(var attempt):
             attempt.to = body.window?.upperBound
@@ -92,9 +92,9 @@ extension PullPlan {
             if body.isDigestNamed, sources.current == nil, wantsOnlyRange { attempt.to = attempt.from + 1 }
             state = .asking(attempt)
             return [.ask(attempt)]
-        case .wait where hasUntriedNodes && !peers.arePostponed, .giveUp where hasUntriedNodes:
+        case .wait where hasUntriedPeers && !peers.arePostponed, .giveUp where hasUntriedPeers:
             peers.restore()
-            return askNodes()
+            return askPeers()
         case .wait(let pause):
             if let wait = awaitBusyHolders(now) { return wait }
             state = .pausing(until: now + pause)
@@ -115,7 +115,7 @@ extension PullPlan {
     }
 
     mutating func serverFailed(_ failure: UpstreamFailure, _ now: Instant) -> [Effect] {
-        if peers.arePassed { peers.restore() }
+        if peers.arePassedOver { peers.restore() }
         sources.failed(failure)
         return choose(now)
     }
@@ -125,12 +125,12 @@ extension PullPlan {
     {
         if answer.isNode { sources.nodes.insert(attempt.source) }
         let wasCut = exchange(&peers.wasCut, with: false)
-        if wasCut, lease == .none, body.asksNodes, body.isDigestNamed, !progress.isPassedOn {
+        if wasCut, lease == .none, body.asksPeers, body.isDigestNamed, !progress.isRelayed {
             // When the WAN link recovers, all nodes get a response at the same time. Only one of them should
             // continue.
             peers.renewAfterOutage()
             sources.relinquish()
-            return askNodes()
+            return askPeers()
         }
         let total = progress.total
         // No digest verifies a window, so the response must be of the whole body's size, unlike a captive portal's.
@@ -144,7 +144,7 @@ extension PullPlan {
         // The bytes before a window are skipped. Others that were passed on cannot be compared any more.
         let continues = answer.offset == progress.offset || body.window != nil
         guard !hasOtherSize, answer.offset == 0 || sources.accepts(answer.validator),
-            continues || !progress.isPassedOn
+            continues || !progress.isRelayed
         else {
             sources.differs()
             return ask(now)
@@ -186,14 +186,14 @@ extension PullPlan {
             state = .admittingReaders
             return [.begin(size: progress.total)]
         }
-        if demand.isLazy, !wantsWhole || !isFromNodes { return park(now) }
+        if demand.isLazy, !wantsWhole || !isFromPeers { return park(now) }
         demand.isLazy = false
         switch offer {
         case .server(let answer) where answer.offset < progress.offset && body.window == nil:
             sources.reread(progress.offset)
             state = .comparing
             return [.compare(upTo: progress.offset)]
-        case .peers(let found) where found.hasPartials && !progress.isPassedOn: return findPartial()
+        case .peers(let found) where found.hasPartials && !progress.isRelayed: return findPartial()
         case .some(let offer): return receive(offer, now)
         case nil: return choose(now)
         }

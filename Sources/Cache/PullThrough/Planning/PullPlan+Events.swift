@@ -69,7 +69,7 @@ extension PullPlan {
 
     package enum Effect: Sendable, Equatable {
         /// Find peers that have the body or are fetching it; in other zones if the local peers delivered nothing.
-        case askNodes(localZoneFailed: Bool = false)
+        case askPeers(localZoneFailed: Bool = false)
         case ask(SourcePlan.Attempt)
         /// Allocate space for a body of this size, if known, and admit the readers.
         case begin(size: Int64?)

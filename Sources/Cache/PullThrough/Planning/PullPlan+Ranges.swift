@@ -20,7 +20,7 @@ extension PullPlan {
     /// Whether enough has been requested to justify fetching the whole body.
     var wantsWhole: Bool {
         guard let asked = demand.asked, let total = progress.total else { return true }
-        return !progress.isPassedOn && (total <= body.fillLimit || asked >= total / 2)
+        return !progress.isRelayed && (total <= body.fillLimit || asked >= total / 2)
     }
 
     // MARK: ranges
@@ -28,7 +28,7 @@ extension PullPlan {
     mutating func want(_ wanted: Range<Int64>, _ now: Instant) -> [Effect] {
         // Only the main transfer compares versions, so a reader would get a range next to bytes of another one.
         guard !progress.mayHaveOtherVersion else { return [] }
-        guard !isFromNodes, !progress.isPassedOn, sources.forPart() != nil, let range = demand.claim(wanted)
+        guard !isFromPeers, !progress.isRelayed, sources.forPart() != nil, let range = demand.claim(wanted)
         else { return [] }
         let distance = range.lowerBound - progress.offset
         if !demand.isLazy, Double(distance) <= reach(now) { return [] }
@@ -56,7 +56,7 @@ extension PullPlan {
     /// cross the WAN twice.
     mutating func stopNeedlessRanges() -> [Effect] {
         var effects: [Effect] = []
-        let isStreaming = !demand.isLazy && !isFromNodes && !progress.isPassedOn
+        let isStreaming = !demand.isLazy && !isFromPeers && !progress.isRelayed
         for (index, part) in demand.parts.enumerated() where !part.isStopping {
             let isOvertaken = isStreaming && progress.offset + TransferPolicy.nearby >= part.position
             guard demand.readers == 0 || isOvertaken else { continue }
@@ -98,15 +98,15 @@ extension PullPlan {
     /// Returns whether a transfer without readers continues: it is stored, and less than half of the body, or less than
     /// `finishLimit`, is missing.
     package func continuesWithoutReaders(received: Int64) -> Bool {
-        if progress.isPassedOn { return received == progress.total }
+        if progress.isRelayed { return received == progress.total }
         guard !body.isForNobody, let total = progress.total else { return true }
         let missing = total - received
         return missing < policy.finishLimit || missing < received
     }
 
     /// Ends or parks a download that has no readers and is far from complete.
-    mutating func rest(_ now: Instant) -> [Effect] {
-        body.isDigestNamed || progress.isPassedOn ? giveUp(.unwanted) : park(now)
+    mutating func endOrPark(_ now: Instant) -> [Effect] {
+        body.isDigestNamed || progress.isRelayed ? giveUp(.unwanted) : park(now)
     }
 
     mutating func park(_ now: Instant) -> [Effect] {
@@ -117,7 +117,7 @@ extension PullPlan {
 
     mutating func resumeIfDue(_ now: Instant) -> [Effect] {
         guard case .parked = state else { return [] }
-        if progress.isPassedOn, demand.readers == 0 { return giveUp(.unwanted) }
+        if progress.isRelayed, demand.readers == 0 { return giveUp(.unwanted) }
         guard demand.isLazy ? wantsWhole : demand.isWanted(now) else { return [] }
         demand.isLazy = false
         sources.relinquish()

@@ -10,9 +10,9 @@ extension PullPlan {
     mutating func receive(_ sender: SupplyOffer, _ now: Instant) -> [Effect] {
         var reception = Reception(
             sender, size: progress.total, watch: watch(of: sender, now),
-            limitsSilence: !isFromNodes && mayReturnToNodes, now: now)
-        if progress.isPassedOn { reception.stopMeasuring() }
-        if isFromNodes, !demand.isWanted(now) { reception.reviewSoon(now) }
+            limitsSilence: !isFromPeers && mayReturnToPeers, now: now)
+        if progress.isRelayed { reception.stopMeasuring() }
+        if isFromPeers, !demand.isWanted(now) { reception.reviewSoon(now) }
         state = .receiving(reception)
         return [.receive(sender, from: progress.offset)] + changeReception(now) { _, _ in [] }
     }
@@ -24,7 +24,8 @@ extension PullPlan {
         case .peers(let found):
             return found.estimate.map {
                 PeerWatch(
-                    $0, size: size, following: found.following, rivals: peers.mayBePassed ? found.rivals : [],
+                    $0, size: size, following: found.following,
+                    rivals: peers.mayBePassedOver ? found.rivals : [],
                     wasUnranked: body.size == nil, now: now)
             }
         case .partial(let partial):
@@ -32,7 +33,7 @@ extension PullPlan {
                 return PeerWatch(partial, size: size, holder: holder, now: now)
             }
             return PeerWatch(
-                partial.estimate, size: size, rivals: peers.mayBePassed ? partial.rivals : [], now: now)
+                partial.estimate, size: size, rivals: peers.mayBePassedOver ? partial.rivals : [], now: now)
         }
     }
 
@@ -80,7 +81,7 @@ extension PullPlan {
     }
 
     mutating func storeRefused(_ now: Instant) -> [Effect] {
-        progress.isPassedOn = true
+        progress.isRelayed = true
         sources.onlyContinues = true
         if !body.isDigestNamed {
             // Its ranges cannot be fetched alone, so they wait until the whole body passes them.
@@ -133,9 +134,9 @@ extension PullPlan {
         case .server(let answer): return leaveServer(answer, because: ending, extent, now)
         case .peers(let found): return leavePeers(found, because: ending, hasGained: extent.hasGained, now)
         case .partial:
-            if isFromNodes, extent.hasGained { progress.hasNodesBytes = true }
+            if isFromPeers, extent.hasGained { progress.hasPeerBytes = true }
             if isComplete { return finish() }
-            return ending == .unwanted && !demand.isWanted(now) ? rest(now) : findPartial()
+            return ending == .unwanted && !demand.isWanted(now) ? endOrPark(now) : findPartial()
         }
     }
 
@@ -145,14 +146,14 @@ extension PullPlan {
         switch ending {
         case .failed(let failure): return serverFailed(failure, now)
         case .exhausted where progress.offset != answer.gapEnd: return finish()
-        case .exhausted where answer.hasPartials && !progress.isPassedOn:
+        case .exhausted where answer.hasPartials && !progress.isRelayed:
             progress.offset = extent.present
             return findPartial()
         case .exhausted, .reachedStoredBytes:
             progress.offset = extent.present
             return askForRest(now)
         case _ where isComplete: return finish()
-        case .unwanted where !demand.isWanted(now): return rest(now)
+        case .unwanted where !demand.isWanted(now): return endOrPark(now)
         default:
             sources.relinquish()
             return choose(now)
@@ -162,7 +163,7 @@ extension PullPlan {
     private mutating func leavePeers(
         _ found: SupplyOffer.Peers, because ending: Reception.Ending, hasGained: Bool, _ now: Instant
     ) -> [Effect] {
-        progress.hasNodesBytes = progress.hasNodesBytes || hasGained
+        progress.hasPeerBytes = progress.hasPeerBytes || hasGained
         if isComplete { return finish() }
         if found.following != nil, ending != .leaseLost, let node = found.estimate?.id.node {
             peers.abandoned.insert(node)
@@ -170,7 +171,7 @@ extension PullPlan {
         if case .outpaced = ending {
             peers.pass(isLocalZoneSlow: !found.isRemote)
             // Only the holder of the lease leaves the zone.
-            return found.isRemote ? askSources(now, isLeased: lease != .none) : askNodes()
+            return found.isRemote ? askSources(now, isLeased: lease != .none) : askPeers()
         }
         let isBusy = ending == .peersFailed(isBusy: true)
         // The peers in this zone may still be busy when those in other zones deliver nothing.
@@ -178,7 +179,7 @@ extension PullPlan {
         if hasGained { busyHolders = BusyHolders() }
         busyHolders.isBusy = isBusy || wereBusy
         let isAbandoned = ending == .unwanted || isAbandoned(received: progress.offset, now)
-        if isAbandoned, !demand.isWanted(now) { return rest(now) }
+        if isAbandoned, !demand.isWanted(now) { return endOrPark(now) }
         if isBusy, staysWithBusyHolders, let wait = awaitBusyHolders(now) { return wait }
         // The followed peer may be waiting for the WAN link. Assume so only once, because it may also be stuck.
         if !hasGained, peers.isFirstTry, lease == .none { peers.wasCut = true }
@@ -202,7 +203,7 @@ extension PullPlan {
 
     mutating func foundPartial(_ partial: SupplyOffer.Partial?, _ now: Instant) -> [Effect] {
         if let partial { return receive(.partial(partial), now) }
-        guard let offer, isFromNodes else { return askForRest(now) }
+        guard let offer, isFromPeers else { return askForRest(now) }
         return receive(offer, now)
     }
 }

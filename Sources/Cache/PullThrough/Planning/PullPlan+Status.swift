@@ -1,22 +1,22 @@
 /// What readers, peers and the driver may know about a download.
 extension PullPlan {
     /// Whether the bytes currently come from peers rather than from a server.
-    var isFromNodes: Bool { if case .peers = offer { true } else { false } }
+    var isFromPeers: Bool { if case .peers = offer { true } else { false } }
 
     /// Whether the body is being fetched from outside the zone, or is about to be. Peers may rely on this.
-    package var isFed: Bool { isFromNodes ? lease != .none : !busyHolders.isBusy }
+    package var isFed: Bool { isFromPeers ? lease != .none : !busyHolders.isBusy }
 
     /// The end of the bytes that are known to belong to the same body; nil if all received bytes do. Without
     /// a digest, the bytes ahead of a source's position may differ: they came from peers or from an earlier
     /// version at a source.
     package var sureEnd: Int64? {
-        let isOne = body.isDigestNamed || isFromNodes || demand.isLazy
-        return isOne || !progress.hasNodesBytes && demand.asked == 0 ? nil : progress.offset
+        let isOne = body.isDigestNamed || isFromPeers || demand.isLazy
+        return isOne || !progress.hasPeerBytes && demand.asked == 0 ? nil : progress.offset
     }
 
     /// Whether another attempt may avoid a mismatch, because the bytes had several origins or could have another.
     package var mayAvoidMismatch: Bool {
-        progress.hasNodesBytes || progress.hasRemains || progress.isContinued
+        progress.hasPeerBytes || progress.hasRemains || progress.isContinued
             || body.isDigestNamed && body.fallsBack.count > 1
     }
 
@@ -30,9 +30,9 @@ extension PullPlan {
 
     /// Returns whether this node would follow a site that has begun to fetch later, and must first catch up with it.
     func mayChangeSource(having count: Int64) -> Bool {
-        guard peers.followsLeft > 0, !progress.isPassedOn else { return false }
+        guard peers.followsLeft > 0, !progress.isRelayed else { return false }
         // Without a digest, other bytes cannot continue those of a source.
-        guard body.isDigestNamed else { return count == 0 && (progress.begun == nil || isFromNodes) }
+        guard body.isDigestNamed else { return count == 0 && (progress.begun == nil || isFromPeers) }
         return count <= (progress.total ?? .max) / 4
     }
 }

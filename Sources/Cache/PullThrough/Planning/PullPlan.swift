@@ -46,9 +46,9 @@ package struct PullPlan: Sendable {
         /// Set if only this range of a body that cannot be stored is fetched.
         package var window: Range<Int64>?
         /// Whether peers may be used.
-        package var asksNodes = false
+        package var asksPeers = false
         /// Whether peers are asked only once the sources have failed.
-        package var asksNodesLast = false
+        package var asksPeersLast = false
         /// Whether the client is in the middle of a pull, as shown by the manifest that this node served.
         package var isOfPull = false
         /// Whether the body is fetched to the end even without readers.
@@ -84,7 +84,7 @@ package struct PullPlan: Sendable {
         /// When the readers were admitted, and the offset at that time.
         var begun: (at: Instant, offset: Int64)?
         /// Whether the bytes are only passed on, because the disk accepts no more writes.
-        var isPassedOn = false
+        var isRelayed = false
         /// Whether an earlier transfer left a partial download.
         var hasRemains = false
         /// Whether a server resumed the body after earlier bytes.
@@ -92,9 +92,9 @@ package struct PullPlan: Sendable {
         /// Whether the bytes beyond the prefix may belong to another version than the one that the server now sends.
         var mayHaveOtherVersion = false
         var hasServerBytes = false
-        var hasNodesBytes = false
+        var hasPeerBytes = false
         /// The digest that the peers report, for bytes that came only from peers.
-        var nodesDigest: Digest?
+        var peersDigest: Digest?
     }
 
     enum Lease: Equatable {
@@ -126,8 +126,8 @@ package struct PullPlan: Sendable {
         sources = SourcePlan(
             fallsBack: body.fallsBack, isDigestNamed: body.isDigestNamed, isOfPull: body.isOfPull,
             policy: policy)
-        peers = PeerTries(arePostponed: body.asksNodesLast)
-        progress.isPassedOn = body.window != nil
+        peers = PeerTries(arePostponed: body.asksPeersLast)
+        progress.isRelayed = body.window != nil
     }
 
     package mutating func handle(_ event: Event, now: Instant) -> [Effect] {
@@ -157,7 +157,7 @@ package struct PullPlan: Sendable {
                 reception.trialEnded(of: server, result, measured, now: now)
             }
         case .heldBack(let end):
-            progress.hasNodesBytes = true
+            progress.hasPeerBytes = true
             sources.heldBack = end
         case .storeRefused: return storeRefused(now)
         case .readersChanged(let count):
@@ -263,7 +263,7 @@ package struct PullPlan: Sendable {
             return changeReception(now) { plan, reception in
                 reception.skip(pause, now: now)
                 // Readers may have seen a server's bytes that are still being written. Their event follows.
-                let isCountKnown = plan.isFromNodes || !measured.isWriting
+                let isCountKnown = plan.isFromPeers || !measured.isWriting
                 let received = max(measured.received, plan.progress.offset)
                 if isCountKnown, plan.isAbandoned(received: received, now) { reception.end(.unwanted) }
                 return reception.review(measured, now: now)
