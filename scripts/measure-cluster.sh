@@ -2,7 +2,7 @@
 # Tries and measures real nodes in network namespaces that it makes and removes: upstream at 100 Mbit/s, the nodes at 1 Gbit/s among
 # each other. Needs root.
 #
-#   measure-cluster.sh [-n BYTES] [-c NODES] [-s SECONDS] SCENARIO...      (all of them without a name)
+#   measure-cluster.sh [-n BYTES] [-c NODES] [-s SECONDS] [-u] SCENARIO...      (all of them without a name)
 #
 # crowd      NODES (4) ask at once for a blob of BYTES (200,000,000) that nobody holds
 # late       the last one asks 8 s later
@@ -25,7 +25,8 @@
 # far        the same at 1 Mbit/s, with 600 ms for a round trip and a hundredth of the blob
 #
 # It fails when a pull fails, a byte is wrong, a stranger gets something, or upstream sent too much; seconds and
-# processor time are only reported. EDGENODE names another binary.
+# processor time are only reported. With -u, the bytes on the line between two sites are only reported too. EDGENODE
+# names another binary.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 # `make soak` sets this variable, and a node refuses it as an unknown setting.
 unset EDGENODE_SOAK
@@ -36,12 +37,14 @@ for part in private liars skew later addresses sites upgrade; do source "$(dirna
 size=200000000
 span=60
 count=
-while getopts n:c:s: option; do
+unlimited=
+while getopts n:c:s:u option; do
     case $option in
     n) size=$OPTARG ;;
     c) count=$OPTARG ;;
     s) span=$OPTARG ;;
-    *) fail "Unknown option: -$option" "The options are -n BYTES, -c NODES, -s SECONDS" ;;
+    u) unlimited=1 ;;
+    *) fail "Unknown option: -$option" "The options are -n BYTES, -c NODES, -s SECONDS, -u" ;;
     esac
 done
 shift $((OPTIND - 1))

@@ -38,8 +38,10 @@ struct ClusterTests {
 
     @Test func peersFindNodeAfterAddressChange() async throws { try await run(["addresses"]) }
 
+    /// The bytes on the link vary with the machine's load, so only `make soak` limits them. The download simulation counts
+    /// them in virtual time.
     @Test func contentCrossesWANOnceDespiteFailures() async throws {
-        try await run(["-n", "4000000", "sites"])
+        try await run((isSoak ? [] : ["-u"]) + ["-n", "4000000", "sites"])
     }
 
     @Test("twenty nodes with nothing to do keep each other", .enabled(if: isSoak))

@@ -39,7 +39,7 @@ over() {
     bytes=$(($(crossed) - before))
     talk=$((($(now) - start) / 1000000 * 2))
     rm -f "$work"/pull[0-9]*-*
-    [ $(((bytes - talk) * 100)) -le $((size * ${#wanted[@]} * limit)) ] || bad+=" FAILED: too much crossed the line"
+    [ -n "$unlimited" ] || [ $(((bytes - talk) * 100)) -le $((size * ${#wanted[@]} * limit)) ] || bad+=" FAILED: too much crossed the line"
     report "$scenario: $what: done after$words s; $bytes bytes crossed the line for $((size * ${#wanted[@]}))$bad"
 }
 
