@@ -11,6 +11,7 @@ package final class EvictionRound: Sendable {
     private let evictor: Evictor
     private let pins = Mutex<PinnedContent?>(nil)
     fileprivate let dropped = Atomic(0)
+    fileprivate let lowestUsage = Atomic(Int64.max)
 
     init(_ evictor: Evictor, target: Int64, limit: Int64) {
         (self.evictor, self.target, self.limit) = (evictor, target, max(limit, target))
@@ -18,7 +19,11 @@ package final class EvictionRound: Sendable {
     }
 
     /// Returns the store's usage, less the space that compaction will free.
-    package func used() async throws -> Int64 { try await evictor.usedAfterCompaction() }
+    package func used() async throws -> Int64 {
+        let used = try await evictor.usedAfterCompaction()
+        lowestUsage.min(used, ordering: .relaxed)
+        return used
+    }
 
     /// Returns the candidates that the policy would evict next, in order, until they have `bytes` or number `limit`.
     /// - Parameter isCandidate: receives `EvictableBlob.key`, and must return quickly.
@@ -53,11 +58,14 @@ package final class EvictionRound: Sendable {
 
 extension Evictor {
     /// Lets the advisor evict before `incoming` bytes are written.
-    /// - Returns: the usage down to which the policy must then evict.
-    func consultAdvisor(target: Int64, incoming: Int64) async throws -> Int64 {
-        guard let advisor = advisor.withLock({ $0 }) else { return target }
+    /// - Returns: the usage down to which the policy must then evict, and whether the advisor has reached it. What other
+    ///   writers have added since then calls for new advice, because the policy might evict an only copy for it.
+    func consultAdvisor(target: Int64, incoming: Int64) async throws -> (target: Int64, isReached: Bool) {
+        guard let advisor = advisor.withLock({ $0 }) else { return (target, false) }
         let levels = try await environment.pool.run { try self.blobWriter.space.levels() }
-        return await consult(advisor, EvictionRound(self, target: target, limit: levels.limit - incoming))
+        let round = EvictionRound(self, target: target, limit: levels.limit - incoming)
+        let advised = await consult(advisor, round)
+        return (advised, round.lowestUsage.load(ordering: .relaxed) <= advised)
     }
 
     /// Lets the advisor evict when all of the space is needed at once.

@@ -168,8 +168,10 @@ final class Evictor: SpaceReclaimer {
                 if surplus > 0 { lowWater = min(lowWater, space.used - surplus) }
                 guard space.used > lowWater else { return true }
                 await evictDeltas(includesRecent: false) { [lowWater] in space.used > lowWater }
-                let target = try await consultAdvisor(target: lowWater, incoming: incoming)
-                let ranOut = try await evict(downTo: target, incoming: incoming, sparesBases: sparesBases)
+                let (target, isReached) = try await consultAdvisor(target: lowWater, incoming: incoming)
+                let ranOut =
+                    isReached
+                    ? false : try await evict(downTo: target, incoming: incoming, sparesBases: sparesBases)
                 let freed = try await packRewriter.rewritePacks(toFree: space.used - target)
                 if ranOut && freed == 0 { return false }
                 if target > lowWater, space.used <= target { return true }
