@@ -22,8 +22,8 @@ MEMORY_LIMIT = ["prlimit", "--data=1000000000"]
 
 @needs_root
 class Files(RootScenario):
-    def configure(self, root: Path, *options: str) -> dict[str, list[dict[str, str]]]:
-        words = [*MEMORY_LIMIT, *self.words("configure", root, "--json", *options)]
+    def configure(self, root: Path, *options: str, seconds: int = 120) -> dict[str, list[dict[str, str]]]:
+        words = [*MEMORY_LIMIT, f"--cpu={seconds}", *self.words("configure", root, "--json", *options)]
         result = subprocess.run(words, env=self.edge.environment, capture_output=True, text=True, timeout=120, check=False)
         self.assertEqual(result.returncode, 0, result.stderr[-600:])
         report: dict[str, list[dict[str, str]]] = json.loads(result.stdout)
@@ -50,10 +50,10 @@ class Files(RootScenario):
         wait_until(lambda: "local_user_skipped" not in problems(self.edge), "the problem ends")
 
     def test_a_file_that_exhausts_the_limits_stops_nothing_else(self) -> None:
-        """A dry run compares the lines of edgenode's file, which takes quadratic time and memory."""
+        """A dry run compares the lines of edgenode's file, which takes quadratic time. A fast processor meets the program's own limit."""
         own = f"{PODMAN}/registries.conf.d/zz-edgenode.conf"
         root = self.root({**FILES, f"{PODMAN}/registries.conf": "", own: "\n" * 60_000})
-        report = self.configure(root, "--dry-run")
+        report = self.configure(root, "--dry-run", seconds=2)
         self.assertRegex(json.dumps(report["problems"]), f"/{own} (cannot be processed|does not respond)")
         self.assertEqual([file["path"] for file in report["files"]], [f"/{DROP_IN}", f"/{GO_ENV}"])
 

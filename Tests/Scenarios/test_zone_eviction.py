@@ -54,6 +54,11 @@ class ZoneScenario(ClusterScenario):
             return False
         return all(node.ask("GET", f"/v2/r.test/public/{name}/blobs/{digest}").body == blob for digest, blob in item.blobs.items())
 
+    def store(self, node, item):
+        """Waits for the commit of the layer too. On a slow disk, further pulls would fill the store with uncommitted layers."""
+        self.assertTrue(self.pull(node, item))
+        wait_until(lambda: any(node.folder.rglob(f"store/blobs/*/*/{item.layer_digest[7:]}")), "the layer is stored")
+
     def fetches(self, item):
         return sum(method == "GET" and item.layer_digest in path for method, path, _ in self.registry.requests)
 
@@ -72,7 +77,8 @@ class Duplicates(ZoneScenario):
         rare = image("rare")
         self.assertTrue(self.pull(small, rare))
         for seed in range(12):
-            self.assertTrue(self.pull(large, image(seed)) and self.pull(small, image(seed)))
+            self.store(large, image(seed))
+            self.store(small, image(seed))
         large.stop()
         self.assertEqual(self.survivors(small, [rare]), [rare])
 

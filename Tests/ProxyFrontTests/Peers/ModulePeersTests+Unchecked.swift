@@ -95,8 +95,9 @@ extension ModulePeersTests {
                     return cached?.verified == .pinnedAtFirstSight
                 }
                 let asked = upstream.count(path)
-                #expect(await nodes[2].get(path).body == body)
-                #expect(upstream.count(path) == asked)
+                for _ in 0..<5 { #expect(await nodes[2].get(path).body == body) }
+                // The request that last found the file unverified may have started one more check.
+                #expect(upstream.count(path) <= asked + 1)
             }
         }
     }
