@@ -76,6 +76,17 @@ extension ChunkStore {
         try await maintenance.chunkIndexer.indexChunks(digest) { _ in true }
     }
 
+    /// Makes the store index the chunks of its blobs whenever `exists` returns true.
+    package func setSlowLink(_ exists: @escaping @Sendable () -> Bool) {
+        maintenance.indexing.demand.setSlowLink(exists)
+    }
+
+    /// Records that content crosses a slow link between nodes. The store then indexes the chunks of its blobs for
+    /// 30 days, also after a restart.
+    package func noteSlowLink() {
+        if maintenance.indexing.demand.noteSlowLink() { maintenance.indexing.wake() }
+    }
+
     /// Pauses background indexing and deduplication for a few seconds, to leave the CPU to work that a client is
     /// waiting for. Repeated calls extend the pause to at most two minutes. A write that needs space ends it.
     package func postponeIndexing() { maintenance.postponeIndexing() }

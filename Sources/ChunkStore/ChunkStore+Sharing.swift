@@ -36,9 +36,8 @@ extension ChunkStore {
         return try await environment.pool.run {
             if let known = chunkIndexer.recipeHere(of: digest) { return known }
             do {
-                let plan = try Chunkers.plan(source)
-                let content = plan.content(of: source)
-                let names = try plan.cuts.map { ChunkName.id(ChunkID(of: try content.read($0))) }
+                let plan = try Chunkers.plan(source, hashes: true)
+                let names = try plan.chunkIDs(in: source).map(ChunkName.id)
                 return try plan.recipe(blob: digest, names: names)
             } catch is ChunkingError {
                 return nil

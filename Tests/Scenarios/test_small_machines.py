@@ -75,7 +75,7 @@ class Limits(UpdateScenario):
             entry.size = 10
             files.write(entry.tobuf() + noise.randbytes(10).ljust(512, b"\0"))
         image = Image("files", gzip.compress(files.getvalue() * 200, 6, mtime=0))
-        node = self.limited(self.upstream(self.registry(image)), 96 * MB)
+        node = self.limited(self.upstream(self.registry(image)) + '[store]\ndeduplicate_after = "1d"\n', 96 * MB)
         self.pull(node, "v1", image)
         wait_until(lambda: self.limit.kills or "for this node's memory" in node.log, "the layer is examined")
         self.assertEqual(self.limit.kills, 0)

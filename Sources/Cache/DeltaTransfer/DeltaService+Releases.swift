@@ -9,7 +9,10 @@ extension DeltaService {
     private static let releaseLimit = 32
 
     /// Records that a site reports to this node, and so will probably ask for deltas.
-    package func expectRequests() { sender.efforts.withLock { if $0 == nil { $0 = [] } } }
+    package func expectRequests() {
+        sender.efforts.withLock { if $0 == nil { $0 = [] } }
+        context.noteSlowLink()
+    }
 
     /// Starts to compute the deltas of a pushed image, if this node has sites.
     package func imageWasPushed(_ manifest: Manifest, as digest: Digest, to repository: Repository) {

@@ -33,16 +33,22 @@ package final class DeltaService: LayerDeltas {
             metrics: metrics, logger: logger, bandwidth: bandwidth, meter: meter, clock: clock)
         sender = DeltaSender(context)
         chunkBases = ChunkBases(context, chooser: sender.chooser)
+        store.setSlowLink { [weak context] in context?.hasSlowLink ?? false }
     }
+
+    /// Records that another node has this one as its parent.
+    package func noteChild() { context.noteSlowLink() }
 
     package func configure(_ settings: DeltaSettings) { context.settings.withLock { $0 = settings } }
 
-    /// Removes expired deltas until the task is canceled.
+    /// Removes expired deltas and informs the neighbors, until the task is canceled.
     package func maintain() async {
+        async let announcements: Void = context.announceParent()
         await PeriodicTask.run(every: .seconds(600), clock: context.clock) { await context.cache.trim() }
         // Otherwise they would delay the node's shutdown.
         sender.endHolds()
         sender.chunks.clear()
+        await announcements
     }
 
     /// Removes all deltas that are not in use.

@@ -91,9 +91,8 @@ public struct StoreConfiguration: Sendable {
             (0...(16 << 20)).contains(smallObjectLimit),
             "small object limit is \(smallObjectLimit): it must be 0 to 16 MiB")
         try demand(
-            maintenance.indexingRate > 0 && maintenance.scrubRate >= 0,
-            "the background indexing rate (\(maintenance.indexingRate) bytes/s) must be positive, and the integrity check rate (\(maintenance.scrubRate) bytes/s) must not be negative"
-        )
+            maintenance.scrubRate >= 0,
+            "the integrity check rate (\(maintenance.scrubRate) bytes/s) must not be negative")
         try demand(maintenance.interval > .zero, "the maintenance interval must be positive")
         try demand((1...256).contains(threads), "threads is \(threads): it must be 1 to 256")
         return self
@@ -106,8 +105,6 @@ extension StoreConfiguration {
         /// If false, nothing runs in the background. Deduplication, scrubbing and eviction still work on
         /// request.
         public var isEnabled: Bool
-        /// The read rate limit for chunk indexing and deduplication, in bytes per second.
-        public var indexingRate: Int64
         /// The read rate of the scrub in bytes per second, or 0 to disable it.
         public var scrubRate: Int64
         /// How often maintenance looks for new, cold and expired content.
@@ -116,11 +113,10 @@ extension StoreConfiguration {
         public var unfoldWindow: Duration
 
         public init(
-            isEnabled: Bool = true, indexingRate: Int64 = 64 << 20, scrubRate: Int64 = 2 << 20,
+            isEnabled: Bool = true, scrubRate: Int64 = 2 << 20,
             interval: Duration = .seconds(60), unfoldWindow: Duration = .seconds(86400)
         ) {
             self.isEnabled = isEnabled
-            self.indexingRate = indexingRate
             self.scrubRate = scrubRate
             self.interval = interval
             self.unfoldWindow = unfoldWindow

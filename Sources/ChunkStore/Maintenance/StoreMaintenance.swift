@@ -5,10 +5,11 @@ import Synchronization
 /// Runs the background work of an open store: indexing the chunks of new blobs, deduplicating cold blobs,
 /// rehydrating hot ones, expiring old content, evicting above the high watermark, and scrubbing.
 ///
-/// Reading and hashing are rate-limited and run on two low-priority threads, one for indexing and
+/// Reading and hashing share one `CPUBudget` and run on two low-priority threads, one for indexing and
 /// deduplication and one for the scrub. All work stops immediately when the store closes.
 final class StoreMaintenance: Sendable {
     let chunkIndexer: ChunkIndexer
+    let indexing: IndexingQueue
     let deduplicator: Deduplicator
     let coldBlobs: ColdBlobScanner
     let rehydrator: Rehydrator
@@ -34,7 +35,6 @@ final class StoreMaintenance: Sendable {
     private let scrubPace: Throttle
     private let indexCheck = QueryInterrupter()
     private let state = Mutex(State())
-    private let (arrivals, arrived) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     private let quarantineChecks = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     /// New blobs are indexed once none has arrived for this long, since an image arrives in many parts.
     /// Maintenance also waits this long after startup, so that requests go first: its full scans take
@@ -43,28 +43,9 @@ final class StoreMaintenance: Sendable {
 
     private struct State {
         var tasks: [Task<Void, Never>] = []
-        /// Bounded queues of the published, hot and removed blobs that await processing.
-        var published: [Digest] = []
+        /// A bounded queue of the hot blobs that await rehydration.
         var hot: [Digest] = []
-        var gone: [Digest] = []
-        /// The chunk indexer's `rebuildCount` at the start of the last full indexing pass, or nil if a pass
-        /// is due.
-        var indexedRebuilds: Int?
-        /// The blob rows that the current pass has not yet processed.
-        var unindexed: ArraySlice<Int64> = []
         var isStopped = false
-
-        mutating func enqueue(published digest: Digest) {
-            if published.count < StoreMaintenance.queueLimit {
-                published.append(digest)
-            } else {
-                indexedRebuilds = nil
-            }
-        }
-
-        mutating func enqueue(gone digest: Digest) {
-            if gone.count < StoreMaintenance.queueLimit { gone.append(digest) } else { indexedRebuilds = nil }
-        }
     }
     private static let queueLimit = 4096
 
@@ -80,8 +61,9 @@ final class StoreMaintenance: Sendable {
         self.ingests = ingests
         indexingPool = try BlockingPool(name: "store-settle", threads: 1, yields: true)
         scrubbing = try BlockingPool(name: "store-scrub", threads: 1, yields: true)
-        indexingRateLimit = Throttle(rate: environment.configuration.maintenance.indexingRate)
-        scrubPace = Throttle(rate: environment.configuration.maintenance.scrubRate)
+        let budget = CPUBudget()
+        indexingRateLimit = Throttle(budget: budget)
+        scrubPace = Throttle(budget: budget, rate: environment.configuration.maintenance.scrubRate)
         pinResolver = PinResolver(environment: environment, index: index)
         expiry = AgeExpiry(
             environment: environment, index: index, cache: blobWriter.cache, events: blobWriter.events,
@@ -106,6 +88,9 @@ final class StoreMaintenance: Sendable {
         deduplicator = Deduplicator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkReader: chunkReader, chunkIndexer: chunkIndexer, thread: indexingPool, faults: faults)
+        indexing = IndexingQueue(
+            environment: environment, index: index, blobWriter: blobWriter, chunkIndexer: chunkIndexer,
+            deduplicator: deduplicator, throttle: indexingRateLimit)
         coldBlobs = ColdBlobScanner(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkIndexer: chunkIndexer, deduplicator: deduplicator, thread: indexingPool,
@@ -202,20 +187,14 @@ final class StoreMaintenance: Sendable {
     }
 
     private func note(_ event: StoreEvent) {
+        indexing.note(event)
         switch event {
         case .published(let digest, _):
-            state.withLock { $0.enqueue(published: digest) }
-            arrived.yield()
             if environment.quarantine.item(digest) != nil { checkQuarantineSoon() }
         case .named(let references):
             if references.contains(where: { environment.quarantine.item($0.digest) != nil }) {
                 checkQuarantineSoon()
             }
-        case .removed(let digest, _, _), .evicted(let digest, _):
-            state.withLock { $0.enqueue(gone: digest) }
-        case .rehydrated(let digest, _):
-            // Index the blob again: the chunk index kept little about it while it was deduplicated.
-            state.withLock { $0.enqueue(published: digest) }
         default: break
         }
     }
@@ -248,9 +227,12 @@ final class StoreMaintenance: Sendable {
         await usage.flushTouches(isWritten: false)
         await attempt("check the quarantine") { try await quarantine.run(isThorough: false) }
         await attempt("record cache hits") { try await evictor.noteHits() }
-        await attempt("prune the chunk index") { try await forgetGone() }
-        await attempt("index chunks") { try await indexAll() }
-        await attempt("index chunks") { try await indexPublished() }
+        await attempt("prune the chunk index") { try await indexing.prune() }
+        // A backlog can take hours, and must not delay eviction.
+        let limits = environment.configuration.maintenance
+        await attempt("index chunks") {
+            try await indexing.catchUp(within: limits.isEnabled ? limits.interval : nil)
+        }
         if await expiry.areAgesDue() {
             await attempt("remove expired content") { _ = try await expiry.dropUnused() }
         }
@@ -260,60 +242,6 @@ final class StoreMaintenance: Sendable {
         await attempt("deduplicate") { try await coldBlobs.deduplicateNextBatch() }
         await evictor.trim()
         await attempt("compact packs") { _ = try await packRewriter.rewritePacks(sealing: false) }
-    }
-
-    /// Indexes all stored blobs, once per chunk database and again if a queue overflowed.
-    private func indexAll() async throws {
-        let rebuildCount = chunkIndexer.rebuildCount
-        let isDue = state.withLock { state in
-            defer { state.indexedRebuilds = rebuildCount }
-            return state.indexedRebuilds != rebuildCount
-        }
-        if isDue {
-            do { try await beginIndexingPass() } catch {
-                scheduleIndexingPass()
-                throw error
-            }
-        }
-        while !indexingRateLimit.isStopped {
-            let some = state.withLock { state in
-                // Release the slice's storage.
-                if state.unindexed.isEmpty { state.unindexed = [] }
-                return state.unindexed.prefix(256)
-            }
-            if some.isEmpty { return }
-            let cached = try await index.readers.read { connection in
-                try some.compactMap { try connection.blob(id: $0) }.filter { $0.location == .file }
-            }
-            state.withLock { $0.unindexed = $0.unindexed.dropFirst(some.count) }
-            try await indexChunks(cached.map(\.digest))
-        }
-    }
-
-    /// Repairs the effects of a crash or failure, and lists the blobs to index.
-    private func beginIndexingPass() async throws {
-        let pace = indexingRateLimit
-        try await deduplicator.dropUnused()
-        try await chunkIndexer.reconcile { pace.isStopped }
-        try await chunkIndexer.listDeduplicated { pace.isStopped }
-        let cached = try await index.readers.read { try $0.blobsInFiles() }
-        state.withLock { $0.unindexed = cached[...] }
-    }
-
-    private func scheduleIndexingPass() { state.withLock { $0.indexedRebuilds = nil } }
-
-    private func forgetGone() async throws {
-        let gone = state.withLock { exchange(&$0.gone, with: []) }
-        if gone.isEmpty { return }
-        do { try await chunkIndexer.forget(gone) } catch {
-            scheduleIndexingPass()
-            throw error
-        }
-    }
-
-    private func indexPublished() async throws {
-        let published = state.withLock { exchange(&$0.published, with: []) }
-        try await indexChunks(published)
     }
 
     func postponeIndexing() { indexingRateLimit.postpone(by: quietTime) }
@@ -326,39 +254,8 @@ final class StoreMaintenance: Sendable {
     /// fetch once it is indexed.
     private func indexNewBlobs() async {
         await sweeper.swept.wait()
-        let quietTime = quietTime
-        for await _ in arrivals {
-            var before = -1
-            await PeriodicTask.run {
-                let count = state.withLock { $0.published.count }
-                return exchange(&before, with: count) == count ? nil : quietTime
-            }
-            if Task.isCancelled { return }
-            await attempt("index chunks") { try await indexPublished() }
-        }
-    }
-
-    /// Indexes blobs in order until one fails. The rest are requeued for the next round, with the failed one
-    /// last so that it does not block them.
-    private func indexChunks(_ digests: [Digest]) async throws {
-        for (index, digest) in digests.enumerated() where !indexingRateLimit.isStopped {
-            do { try await indexChunks(digest) } catch {
-                state.withLock { state in
-                    for left in digests[(index + 1)...] + [digest] { state.enqueue(published: left) }
-                }
-                throw error
-            }
-        }
-    }
-
-    private func indexChunks(_ digest: Digest) async throws {
-        let pace = indexingRateLimit
-        do {
-            _ = try await pace.behind.locked {
-                try await chunkIndexer.indexChunks(digest, pace: { pace.spend($0) })
-            }
-        } catch StoreError.damaged(_, let what) {
-            try await blobWriter.dropDamaged(digest, what)
+        await indexing.follow(quietTime: quietTime) {
+            await attempt("index chunks") { try await indexing.catchUp() }
         }
     }
 

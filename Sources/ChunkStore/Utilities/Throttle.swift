@@ -1,11 +1,11 @@
 import Support
 
-/// Rate-limits blocking work on dedicated threads and can stop it immediately.
+/// Keeps blocking work on dedicated threads within a budget of CPU time, and can stop it immediately.
 final class Throttle: Sendable {
     private struct State {
-        var pace: TokenBucket
+        var reads: TokenBucket?
         var isStopped = false
-        /// The number of callers in `hurrying`. While there are any, the rate limit is suspended.
+        /// The number of callers in `hurrying`. While there are any, the limits are suspended.
         var hurries = 0
         var postponement = Postponement()
         var clients: (load: ClientLoad, pause: Duration)?
@@ -13,14 +13,16 @@ final class Throttle: Sendable {
     /// How often paused work checks whether clients are still busy.
     private static let sampleInterval = Duration.seconds(1)
 
+    private let budget: CPUBudget
     private let state: Monitor<State>
     /// Held while a blob is indexed, deduplicated or rehydrated in the background. A large layer occupies the
     /// thread for minutes.
     let behind = AsyncMutex()
 
-    /// - Parameter rate: bytes per second.
-    init(rate: Int64) {
-        state = Monitor(State(pace: TokenBucket(rate: rate, now: monotonicNanoseconds())))
+    /// - Parameter rate: a limit in bytes per second that applies in addition to the budget.
+    init(budget: CPUBudget, rate: Int64? = nil) {
+        self.budget = budget
+        state = Monitor(State(reads: rate.map { TokenBucket(rate: $0, now: monotonicNanoseconds()) }))
     }
 
     var isStopped: Bool { state.update(waking: .none) { $0.isStopped } }
@@ -31,11 +33,13 @@ final class Throttle: Sendable {
     /// Wakes all waiters and makes all future calls report that the work should stop.
     func stop() { state.update(waking: .all) { $0.isStopped = true } }
 
-    /// Accounts for `bytes` of work and waits as long as the rate limit requires. Blocks.
+    /// Accounts for the calling thread's CPU time and for `bytes` read, and waits as long as the limits require.
+    /// Blocks.
     /// - Returns: false if the work should stop.
     func spend(_ bytes: Int) -> Bool {
         let now = monotonicNanoseconds()
-        let deadline = now + state.update(waking: .none) { $0.pace.spend(bytes, now: now) }
+        let forReads = state.update(waking: .none) { $0.reads?.spend(bytes, now: now) ?? 0 }
+        let deadline = now + max(forReads, budget.chargeThread(isFree: isHurried, now: now))
         return state.wait { state in
             if state.isStopped { return .done(false) }
             let now = monotonicNanoseconds()
@@ -58,7 +62,7 @@ final class Throttle: Sendable {
         state.update(waking: .none) { $0.postponement.extend(by: duration, now: monotonicNanoseconds()) }
     }
 
-    /// Suspends the rate limit while `body` runs, because a caller is waiting for the space that the work
+    /// Suspends the limits while `body` runs, because a caller is waiting for the space that the work
     /// frees.
     func hurrying<Result: Sendable>(_ body: () async throws -> Result) async rethrows -> Result {
         state.update(waking: .all) { $0.hurries += 1 }

@@ -232,7 +232,8 @@ struct ServingComponents: Sendable {
             }, metrics: persistent.metrics.upstreams)
         names = NamesResponder(
             table: try configuration.nameTable(logins: Set(secrets.registries.keys)),
-            inherited: configuration.inherited, access: accessControls.access, learner: persistent.names)
+            inherited: configuration.inherited, access: accessControls.access, learner: persistent.names,
+            noteChild: { [deltas = persistent.deltas] in deltas.noteChild() })
         self.secrets = secrets
         var offer = try ClientSetupProvider(configuration, secrets: secrets)
         offer.fetchNames = { [names = persistent.names] in await names.fetchTable(for: configuration) }

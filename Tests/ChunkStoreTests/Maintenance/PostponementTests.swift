@@ -28,7 +28,7 @@ import Testing
     }
 
     @Test func workWaitsUntilClientsAreQuiet() async {
-        let throttle = Throttle(rate: 1 << 30)
+        let throttle = Throttle(budget: CPUBudget())
         let served = Watched(0)
         let start = monotonicNanoseconds()
         throttle.yield(

@@ -21,8 +21,11 @@ extension ChunkStore {
         try await index.catalog.copy()
     }
 
-    /// Runs one round of the periodic background maintenance now.
-    func keepUp() async { await maintenance.round() }
+    /// Runs one round of the periodic background maintenance now, as on a node that indexes chunks.
+    func keepUp() async {
+        setSlowLink { true }
+        await maintenance.round()
+    }
 
     /// Tries to free `bytes`, as a write does when it runs out of space.
     func reclaimSpace(for bytes: Int64) async -> Bool {

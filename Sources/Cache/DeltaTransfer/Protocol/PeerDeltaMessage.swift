@@ -32,6 +32,8 @@ package enum PeerDeltaMessage: Hashable, Sendable {
     case otherImages(Repository)
     /// Asks a neighbor for the `SimilarBlob`s that it has. The summary is an encoded `ChunkSummary`.
     case similar(to: LayerName, size: Int64, includesPrivate: Bool, summary: [UInt8])
+    /// Tells a neighbor that this node has a slow link, and may ask it for `similar` blobs.
+    case slowLink
 
     /// The most bytes of a delta or a layer in one reply.
     static let readLimit: Int64 = 256 << 10
@@ -45,6 +47,7 @@ package enum PeerDeltaMessage: Hashable, Sendable {
         case .otherImages(let repository):
             writer.write(UInt8(16))
             writer.writeText(repository.description)
+        case .slowLink: writer.write(UInt8(18))
         case .similar(let target, let size, let includesPrivate, let summary):
             writer.write([17, includesPrivate ? 1 : 0])
             target.write(to: &writer)
@@ -79,6 +82,10 @@ package enum PeerDeltaMessage: Hashable, Sendable {
         if type == 0 || type == 16 {
             let repository = try Repository(from: &reader)
             self = type == 0 ? .images(repository) : .otherImages(repository)
+            return
+        }
+        if type == 18 {
+            self = .slowLink
             return
         }
         if type == 17 {

@@ -75,6 +75,8 @@ actor LayerFetch: LayerTransfer {
         for effect in plan.update({ $0.handle(event) }) {
             switch effect {
             case .request:
+                // A neighbor is asked only if it is slow.
+                context.noteSlowLink()
                 request = Task {
                     do { try await requestDelta() } catch {
                         handle(.declined((try? WholeLayerReason(ofRequest: error)) ?? .failed))
@@ -130,6 +132,7 @@ actor LayerFetch: LayerTransfer {
             guard let target = try await target(size: size) else { return handle(.declined(nil)) }
             context.wholeLayers.begin(target, hasBase: zipBases.map { !$0.isEmpty })
             guard let channel = channels.first else { throw WholeLayerReason.sourceHasNoDeltas }
+            if !plan.value.isFromNeighbors { context.noteSlowLink() }
             let link = context.link(to: channel.name)
             // Background transfers yield to clients, so they do not count toward a client's share of the link.
             if !target.isSmall, context.isClientWaiting { use = SenderLink.Use(link, size: target.size) }

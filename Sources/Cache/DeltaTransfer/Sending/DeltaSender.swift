@@ -63,6 +63,7 @@ package final class DeltaSender: Sendable {
         target: Availability
     ) async -> [UInt8]? {
         let digest = request.target.digest
+        if target != .unavailable { context.noteSlowLink() }
         switch (action, isEnabled ? target : .unavailable) {
         case (.summary, .stored): return await chunks.summary(of: digest, for: requester).encoded
         case (.chunks(let query, let range), .stored):
@@ -81,6 +82,7 @@ package final class DeltaSender: Sendable {
     ) async -> Resolution {
         guard isEnabled else { return .pending(.refused(.sourceHasNoDeltas)) }
         guard target != .unavailable else { return .pending(.refused(.failed)) }
+        context.noteSlowLink()
         var (resolved, isFetching) = (request, target == .fetching)
         resolved.bases = []
         for base in request.bases where base.digest != request.target.digest && !resolved.bases.contains(base)

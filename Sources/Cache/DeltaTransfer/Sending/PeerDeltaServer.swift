@@ -26,8 +26,12 @@ struct PeerDeltaServer: Sendable {
         case .otherImages(let repository):
             let images = await context.finder.images(besides: repository)
             return .ok(images.filter { $0.isPublic || peer.mayHavePrivate }.encoded(withRepositories: true))
+        case .slowLink:
+            context.noteSlowLink()
+            return .ok([])
         case .similar(let target, let size, let includesPrivate, let summary):
             guard let summary = try? ChunkSummary(parsing: summary) else { return .unsupported }
+            context.noteSlowLink()
             let found = await bases.similar(
                 to: TargetLayer(name: target, size: size), summary,
                 includesPrivate: includesPrivate && peer.mayHavePrivate)

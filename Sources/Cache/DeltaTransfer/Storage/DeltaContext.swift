@@ -12,9 +12,15 @@ package struct DeltaSettings: Sendable, Equatable {
     package var isEnabled: Bool
     /// Whether fewer bytes matter more than time.
     package var isMetered: Bool
+    package var hasParent: Bool
+    /// Whether the node belongs to a site, all of whose nodes have the head office as a parent.
+    package var isEnrolled: Bool
 
-    package init(isEnabled: Bool = true, isMetered: Bool = false) {
+    package init(
+        isEnabled: Bool = true, isMetered: Bool = false, hasParent: Bool = false, isEnrolled: Bool = false
+    ) {
         (self.isEnabled, self.isMetered) = (isEnabled, isMetered)
+        (self.hasParent, self.isEnrolled) = (hasParent, isEnrolled)
     }
 
     var effort: DeltaEncoder.Effort { isMetered ? .high : .normal }

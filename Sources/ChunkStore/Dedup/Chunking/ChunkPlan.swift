@@ -11,6 +11,8 @@ package struct ChunkPlan: Sendable {
     package var segments: [Recipe.Segment]
     /// Set for a compressed blob, whose cuts are ranges of its expanded bytes.
     var layer: CompressionParameters?
+    /// The ID of each cut of a layer, if the chunker was asked to compute them.
+    var ids: [ChunkID]?
     /// The approximate memory that the plan and its recipe take, in bytes.
     var byteCount = 0
 
@@ -20,6 +22,17 @@ package struct ChunkPlan: Sendable {
         let uncompressed = GzipSource(source, header: layer.header)
         return layer.inner.isEmpty
             ? uncompressed : ExpandedSource(uncompressed, opening: layer.inner.map(\.location))
+    }
+
+    /// Returns the ID of each cut. It reads the content unless the plan has them.
+    /// - Throws: `ChunkingError.stopped`, or errors from `source`.
+    func chunkIDs(in source: some BlobSource, shouldStop: () -> Bool = { false }) throws -> [ChunkID] {
+        if let ids { return ids }
+        let content = content(of: source)
+        return try cuts.map { cut in
+            if shouldStop() { throw ChunkingError.stopped }
+            return ChunkID(of: try content.read(cut))
+        }
     }
 
     /// Builds the recipe from a name for each cut.
@@ -49,10 +62,12 @@ package protocol Chunker: Sendable {
 /// Selects the chunker for a blob's format.
 package enum Chunkers {
     /// Returns the chunker for `format`, or nil if chunking that format finds no duplicates.
-    package static func chunker(for format: BlobFormat, byteLimit: Int = .max) -> (any Chunker)? {
+    package static func chunker(for format: BlobFormat, byteLimit: Int = .max, hashes: Bool = false) -> (
+        any Chunker
+    )? {
         switch format {
         case .zip: ZipChunker()
-        case .gzip: LayerChunker(byteLimit: byteLimit)
+        case .gzip: LayerChunker(byteLimit: byteLimit, hashes: hashes)
         case .uncompressed: ContentChunker()
         case .compressed: nil
         }
@@ -60,15 +75,18 @@ package enum Chunkers {
 
     /// Detects the blob's format and plans its chunks.
     ///
-    /// - Parameter byteLimit: the most memory that the plan may take. It grows with the blob's files and chunks.
+    /// - Parameters:
+    ///   - byteLimit: the most memory that the plan may take. It grows with the blob's files and chunks.
+    ///   - hashes: whether to compute the IDs of a layer's chunks too, which saves decompressing it again.
     /// - Throws: `ChunkingError`, or errors from `source`.
     package static func plan(
-        _ source: some BlobSource, byteLimit: Int = .max, shouldStop: () -> Bool = { false }
+        _ source: some BlobSource, byteLimit: Int = .max, hashes: Bool = false,
+        shouldStop: () -> Bool = { false }
     ) throws -> ChunkPlan {
         let head = try source.read(0..<min(source.size, Int64(BlobFormat.probeLength)))
         if head.starts(with: BlobFormat.zstdMagic) { throw ChunkingError.irreproducible(.zstd) }
         let format = BlobFormat(head: head)
-        guard let chunker = chunker(for: format, byteLimit: byteLimit) else {
+        guard let chunker = chunker(for: format, byteLimit: byteLimit, hashes: hashes) else {
             throw ChunkingError.notWorthwhile(format)
         }
         let plan = try chunker.plan(source, shouldStop: shouldStop)

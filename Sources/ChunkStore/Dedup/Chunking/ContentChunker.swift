@@ -16,11 +16,14 @@ package struct ContentChunker: Chunker {
     }
 
     /// Returns chunks that cover `range` without gaps.
-    /// - Parameter stop: returns the offset in a buffer at which to end early, which must not be before the
-    ///   buffer's first byte. It sees every `CompressionHeader` in one piece.
+    /// - Parameters:
+    ///   - stop: returns the offset in a buffer at which to end early, which must not be before the buffer's first
+    ///     byte. It sees every `CompressionHeader` in one piece.
+    ///   - visit: receives the bytes of each chunk.
     func cuts(
         _ source: some BlobSource, in range: Range<Int64>, _ shouldStop: () -> Bool,
-        upTo stop: (UnsafeRawBufferPointer) -> Int? = { _ in nil }
+        upTo stop: (UnsafeRawBufferPointer) -> Int? = { _ in nil },
+        visit: (UnsafeRawBufferPointer) -> Void = { _ in }
     ) throws -> [Range<Int64>] {
         var cuts: [Range<Int64>] = []
         var (start, end) = (range.lowerBound, range.upperBound)
@@ -38,6 +41,7 @@ package struct ContentChunker: Chunker {
                     let length = fastCDC.cut(UnsafeRawBufferPointer(rebasing: buffer[at...]))
                     let first = start + Int64(at)
                     cuts.append(first..<first + Int64(length))
+                    visit(UnsafeRawBufferPointer(rebasing: buffer[at..<at + length]))
                     at += length
                 }
                 start += Int64(at)

@@ -3,7 +3,7 @@ import Logging
 import Support
 import Synchronization
 
-/// Records which chunks the published blobs contain. It runs in the background, rate-limited on a
+/// Records which chunks the published blobs contain. It runs in the background on a
 /// low-priority thread, and never delays publication.
 final class ChunkIndexer: Sendable {
     private let environment: StoreEnvironment
@@ -45,7 +45,7 @@ final class ChunkIndexer: Sendable {
 
     /// Indexes a blob's chunks unless they are already indexed.
     ///
-    /// - Parameter pace: receives the size of each read; returning false stops the work.
+    /// - Parameter pace: is called between reads; returning false stops the work.
     /// - Returns: nil if the blob is not a whole file or the work was stopped.
     func indexChunks(
         _ digest: Digest, pace: @escaping @Sendable (Int) -> Bool
@@ -214,12 +214,10 @@ final class ChunkIndexer: Sendable {
         do {
             if row.staysWhole { throw ChunkingError.told }
             let plan = try Chunkers.plan(
-                source, byteLimit: environment.configuration.memory.chunkPlanBytes, shouldStop: { !pace(0) })
-            let content = plan.content(of: source)
-            for cut in plan.cuts {
-                chunks.append((ChunkID(of: try content.read(cut)), cut))
-                guard pace(cut.count) else { return nil }
-            }
+                source, byteLimit: environment.configuration.memory.chunkPlanBytes, hashes: true,
+                shouldStop: { !pace(0) })
+            let ids = try plan.chunkIDs(in: source) { !pace(0) }
+            chunks = zip(ids, plan.cuts).map { (id: $0, range: $1) }
             // Keep the recipe, so that a peer that requests it need not wait for the layer to be decompressed
             // again.
             if plan.layer != nil {

@@ -19,12 +19,18 @@ package struct NamesResponder: Responder {
     package let inherited: NameTable
     package let access: AccessRules
     package let learner: NameLearner
+    /// Called when a node asks that has this one as its parent, other than a client node.
+    private let noteChild: @Sendable () -> Void
 
-    package init(table: NameTable, inherited: NameTable, access: AccessRules, learner: NameLearner) {
+    package init(
+        table: NameTable, inherited: NameTable, access: AccessRules, learner: NameLearner,
+        noteChild: @escaping @Sendable () -> Void
+    ) {
         self.table = table
         self.inherited = inherited
         self.access = access
         self.learner = learner
+        self.noteChild = noteChild
     }
 
     package func respond(to request: Request) -> Answer {
@@ -34,6 +40,11 @@ package struct NamesResponder: Responder {
             case .failure(let refusal):
                 return .text(refusal.status, refusal.reason, headers: refusal.headers)
             case .success(let scope):
+                if request.headers["Via"]?.contains("edgenode") == true,
+                    AccessRules.clientNodeToken(of: request) == nil
+                {
+                    noteChild()
+                }
                 if let next = await successor(for: request) {
                     return await next.respond(to: request).response()
                 }

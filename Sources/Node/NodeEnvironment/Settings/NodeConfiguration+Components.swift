@@ -19,7 +19,9 @@ import Upstream
 extension NodeConfiguration {
     package var deltaSettings: DeltaSettings {
         // On a LAN, a delta costs a client node more than it saves.
-        DeltaSettings(isEnabled: bandwidth.usesDeltas && !mode.isClientNode, isMetered: bandwidth.isMetered)
+        DeltaSettings(
+            isEnabled: bandwidth.usesDeltas && !mode.isClientNode, isMetered: bandwidth.isMetered,
+            hasParent: !mode.parents.isEmpty, isEnrolled: mode.isEnrolled)
     }
 
     /// The age limit for entries of `PersistentNegativeCache`. Names that builds need are used again;

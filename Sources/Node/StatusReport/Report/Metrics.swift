@@ -67,7 +67,7 @@ public final class Metrics: MetricGroup {
         "edgenode_store_unrepeatable_layers_total",
         "Layers that cannot be deduplicated, by reason: no known compressor reproduces the bytes (encoder), "
             + "extra gzip members or trailing bytes (members), corrupt data (damaged), excessive expansion (bomb), "
-            + "too many files (files), or zstd compression (zstd).",
+            + "too many files (files), or zstd compression (zstd). Only a node that indexes chunks examines layers.",
         label: "reason")
     public let evictions = Counter("edgenode_evictions_total", "Objects evicted.")
     public let evictedBytes = Counter("edgenode_evicted_bytes_total", "Bytes freed by eviction.")
