@@ -54,8 +54,8 @@ class Indexing(UpdateScenario):
         self.wait_for_index(nodes[0])
 
     def test_a_filling_store_indexes_what_it_has(self):
-        image, filler = builds()[0], Image("filler", random.Random(2).randbytes(13_000_000))
-        node = self.node(self.upstream(self.registry(image, filler)) + '[store]\ncapacity = "20 MB"\n')
+        image, filler = builds()[0], Image("filler", random.Random(2).randbytes(45_000_000))
+        node = self.node(self.upstream(self.registry(image, filler)) + '[store]\ncapacity = "64 MiB"\n')
         self.pull(node, "v1", image)
         time.sleep(QUIET)
         self.assertEqual(indexed(node), 0)
