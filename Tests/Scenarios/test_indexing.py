@@ -7,9 +7,10 @@ import sqlite3
 import tempfile
 import time
 
+from client_nodes import ClientNodeScenario
 from harness import wait_until
 from layer_updates import UpdateScenario, below, builds
-from upstreams import Image
+from upstreams import Image, Registry
 
 # A node that indexes begins five to ten seconds after a pull.
 QUIET = 13
@@ -61,3 +62,16 @@ class Indexing(UpdateScenario):
         self.assertEqual(indexed(node), 0)
         self.pull(node, "v2", filler)
         self.wait_for_index(node)
+
+
+class ClientNodes(ClientNodeScenario):
+    def test_neither_a_client_node_nor_its_site_indexes(self):
+        hub, image = self.serve(Registry()), builds()[0]
+        hub.add("library/app", "v1", image)
+        till = self.till(self.seed_list_site(more=hub.table("docker.io")), more=hub.table("docker.io"))
+        for path in "manifests/v1", f"blobs/{image.layer_digest}":
+            self.expect(till.ask("GET", f"/v2/library/app/{path}"), 200)
+        time.sleep(QUIET)
+        for node in till, *self.members:
+            self.assertTrue(any(node.folder.rglob(f"*{image.layer_digest[-32:]}")), "the layer is stored")
+            self.assertEqual(indexed(node), 0)
