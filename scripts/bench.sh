@@ -3,7 +3,7 @@
 #
 #   bench.sh [--quick|--long] [SECTION...]      hot-small hot-large cold clients rush far ingest hosted-push cluster dedup gossip scale
 #                                        updates update-kinds update-links fleet enrollment security bucket kubernetes journey link zone
-#                                        peers, or one of its cases as peers/CASE
+#                                        lan aged peers, or one of its cases as peers/CASE
 #
 # Installs the programs to compare with from Debian; what cannot be had is left out of the comparison. Sections that
 # make networks of their own need root. EDGENODE and GOSSIPTRACE name other binaries than those of
@@ -41,6 +41,8 @@ want xdelta3 xdelta3
 want zstd zstd
 want pigz pigz
 want nft nftables
+want gcc gcc
+[ -e /usr/include/openssl/evp.h ] || (need_packages "the benchmarks" libssl-dev) || say "section lan will fail"
 "$python" -c 'import libtorrent' 2>/dev/null || (need_packages "the benchmarks" python3-libtorrent) ||
     say "skipping the comparison with BitTorrent"
 # One that was there before stays.

@@ -1,4 +1,4 @@
-"""Checks the exit status of the benchmarks, and how section `far` reads the node's metrics."""
+"""Checks the exit status of the benchmarks, when a server counts as idle, and how section `far` reads the node's metrics."""
 
 import contextlib
 import io
@@ -12,7 +12,7 @@ from unittest import mock
 sys.path.insert(0, str(Path(__file__).parents[2] / "scripts"))
 
 from bench import __main__ as runner
-from bench import cold, far
+from bench import cold, cpu, far
 from bench.processes import Failed
 from bench.results import Result
 
@@ -46,6 +46,30 @@ class ExitStatusTests(unittest.TestCase):
         for error in Failed("nginx is not installed"), KeyError("wall"):
             with self.subTest(error=repr(error)):
                 self.assertEqual(run_sections(error), ("These sections failed and keep their earlier results: cold", ["far"]))
+
+
+class MeterTests(unittest.TestCase):
+    @staticmethod
+    def metered(busy_seconds: range) -> tuple[float, int]:
+        """Meters a node that uses a core in these seconds after its client has finished. Returns its CPU time and the wait."""
+        node = mock.Mock(tree=lambda: [1])
+        node.name = "edgenode"
+        with (
+            mock.patch("time.sleep") as sleep,
+            mock.patch.object(cpu, "seconds_of", lambda _: sum(second < sleep.call_count for second in busy_seconds)),
+            mock.patch.object(cpu, "is_at_work", return_value=False),
+            mock.patch.object(cpu, "can_count_instructions", return_value=False),
+            cpu.Meter(node) as meter,
+        ):
+            pass
+        return meter.seconds, sleep.call_count
+
+    def test_work_that_begins_after_a_pause_is_counted(self) -> None:
+        self.assertEqual(self.metered(range(10, 15)), (5, 15 + cpu.AFTER_STORING))
+
+    def test_a_node_that_stays_busy_gives_no_figure(self) -> None:
+        with self.assertRaisesRegex(Failed, "still busy"):
+            self.metered(range(1000))
 
 
 class UnusedReadAheadTests(unittest.TestCase):

@@ -81,6 +81,15 @@ class BenchmarksPageTests(unittest.TestCase):
         self.assertIn("| link down: slowest pull (s) | 2 | 1 | **4** | 2.00 |", page({"edgenode, full stores": [1.0]}))
         self.assertIn("link down: slowest pull with full stores (0.50)", page({"edgenode, full stores": [8.0]}))
 
+    def test_cpu_time_without_deferred_work_shows_losses_but_no_advantage(self) -> None:
+        for seconds, is_complete, advantage in (2, False, ""), (8, False, " 0.50 |"), (2, True, " 2.00 |"):
+            with self.subTest(seconds=seconds, is_complete=is_complete):
+                cases = {"image, cold": {"edgenode": [float(seconds)], "docker-registry": [4.0]}}
+                table = {"title": "CPU of the server", "unit": "s", "better": "less", "cases": cases}
+                page = render({"clients": {**recorded_results()["clients"], "tables": [table], "cpu_until_idle": is_complete}})["benchmarks.md"]
+                self.assertIn(f"| image, empty cache: server CPU (s) | {seconds} | **4** |{advantage}\n", page)
+                self.assertEqual("omit later work" in page, not is_complete)
+
     def test_a_result_with_too_few_rounds_is_flagged(self) -> None:
         for rounds in 3, 5:
             table = {"title": "Seconds of the client", "unit": "s", "better": "less", "cases": {"go mod tidy": {"edgenode": [2.0] * rounds}}}

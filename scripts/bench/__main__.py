@@ -20,7 +20,7 @@ SECTIONS = {
     "hosted-push": "hosted_push", "cluster": "cluster", "dedup": "dedup", "gossip": "gossip", "scale": "scale",
     "updates": "updates", "fleet": "fleet", "enrollment": "enrollment", "security": "security", "bucket": "bucket",
     "kubernetes": "kubernetes", "update-kinds": "update_kinds", "update-links": "update_links", "journey": "journey",
-    "link": "link", "far": "far", "zone": "zone", "peers": "peers",
+    "link": "link", "far": "far", "zone": "zone", "peers": "peers", "lan": "lan", "aged": "aged",
 }
 
 

@@ -100,13 +100,12 @@ def transfers(bench: Any, result: Result, site: Servers) -> None:
                 machine.take_memory(size * 6)
                 # This process counts the CPU time of its clients once they have exited.
                 server, others = programs[name].tree(), [os.getpid(), *site.minio.tree()]
-                server_before, total_before, start = cpu.seconds_of(server), cpu.seconds_of(server + others), time.perf_counter()
+                server_before, others_before, start = cpu.seconds_of(server), cpu.seconds_of(others), time.perf_counter()
                 transfer(programs[name].port, images[number], f"{len(images[number].layers)}-{number}")
-                return {
-                    "wall": time.perf_counter() - start,
-                    "server": cpu.seconds_of(server) - server_before,
-                    "total": cpu.seconds_of(server + others) - total_before,
-                }
+                wall, beside = time.perf_counter() - start, cpu.seconds_of(others) - others_before
+                cpu.wait_until_idle([programs[name]])
+                seconds = cpu.seconds_of(server) - server_before
+                return {"wall": wall, "server": seconds, "total": seconds + beside}
 
             for name, found in alternate(list(programs), len(images), one).items():
                 table.add(f"{case}, {shape}", name, found["wall"])

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 from . import images, servers, zip_cost
-from .cpu import Meter
+from .cpu import AFTER_HITS, AFTER_STORING, Meter, wait_until_idle
 from .processes import Failed, Program, free_port, run
 from .results import OURS, Result
 from .rounds import ROUNDS, alternate
@@ -122,7 +122,7 @@ def measure(bench):
         def one(name, round_):
             server, proxy, ends = competitors[name]()
             if server:
-                with Meter(server) as meter:
+                with Meter(server, AFTER_STORING if case == "cold" else AFTER_HITS) as meter:
                     seconds, count = modules.download(proxy)
             else:
                 seconds, count = modules.download(proxy)
@@ -177,6 +177,7 @@ def measure(bench):
     static = servers.nginx(f"{bench.folder}/static", f"root {modules.tree};")
     for url in [at(node)] if bench.quick else [at(node), at(proxy) + "/modules"]:
         modules.download(url)
+    wait_until_idle([node, proxy])
     held = {OURS: running(node), **other, "nginx, static tree": running(static), "file://": lambda: (None, f"file://{modules.tree}", False)}
     if bench.quick:
         held.pop("file://")

@@ -8,6 +8,13 @@ import signal
 import subprocess
 import time
 
+from .processes import Failed
+from .results import OURS
+
+# The seconds without work after which a node is idle. It begins to index up to ten seconds after it has stored a blob.
+AFTER_STORING, AFTER_HITS = 12, 1
+# A program that uses less of a core than this does no work.
+IDLE_SHARE = 0.05
 _tick = 1 / os.sysconf("SC_CLK_TCK")
 
 
@@ -41,8 +48,27 @@ def wait_until_calm(programs, seconds=90):
     for _ in range(seconds):
         before = seconds_of(pids)
         time.sleep(1)
-        if seconds_of(pids) - before < 0.05:
+        if seconds_of(pids) - before < IDLE_SHARE:
             return
+
+
+def wait_until_idle(programs, quiet=AFTER_STORING, limit=900):
+    """Waits until each node has done no work for `quiet` seconds in a row, and each other program for one second.
+
+    Call this before reading a server's CPU time, so that work which it defers counts too."""
+    left = {program: quiet if program.name == OURS else 1 for program in programs}
+    needed = dict(left)
+    for _ in range(limit):
+        before = {program: seconds_of(program.tree()) for program in left}
+        time.sleep(1)
+        for program, seconds in before.items():
+            pids = program.tree()
+            is_busy = seconds_of(pids) - seconds >= IDLE_SHARE or is_at_work(pids)
+            left[program] = needed[program] if is_busy else left[program] - 1
+        left = {program: count for program, count in left.items() if count}
+        if not left:
+            return
+    raise Failed(f"{next(iter(left)).name} is still busy after {limit} s")
 
 
 def resident_of(pids):
@@ -90,10 +116,12 @@ def apart(programs):
 
 
 class Meter:
-    """`with Meter(program) as used:` then `used.seconds`, and `used.instructions` or None."""
+    """`with Meter(program) as used:` then `used.seconds`, and `used.instructions` or None.
 
-    def __init__(self, program):
-        self.program = program
+    After the block, it counts until the program has been idle for `quiet` seconds; with 0, it stops at once."""
+
+    def __init__(self, program, quiet=AFTER_STORING):
+        self.program, self.quiet = program, quiet
         self.seconds = 0
         self.instructions = None
         self._perf = None
@@ -107,7 +135,9 @@ class Meter:
         self._before = seconds_of(self._pids)
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, error, *_):
+        if self.quiet and not error:
+            wait_until_idle([self.program], self.quiet)
         self.seconds = seconds_of(set(self._pids) | set(self.program.tree())) - self._before
         if self._perf:
             self._perf.send_signal(signal.SIGINT)

@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+from .cpu import wait_until_idle
 from .hosted_push import cpu_seconds, peak_memory
 from .processes import Failed, Program, run
 from .results import OURS, Result
@@ -75,6 +76,7 @@ def measure(bench: Any) -> Result:
     with ThreadPoolExecutor(4) as pool:
         sites = list(pool.map(enroll, range(count)))
     record("add and join", "s", time.monotonic() - start)
+    wait_until_idle([office])
     record("head office CPU time", "s", cpu_seconds([office]) - cpu)
     report(0)
     cpu = cpu_seconds([office])

@@ -86,7 +86,9 @@ def large_pushes(bench: Any, result: Result) -> None:
         machine.take_memory(size * 6)
         used, start = cpu_seconds(programs), time.perf_counter()
         push_in_parallel(port, images[number], "latest")
-        sample = {"wall": time.perf_counter() - start, "cpu": cpu_seconds(programs) - used}
+        sample = {"wall": time.perf_counter() - start}
+        cpu.wait_until_idle(programs)
+        sample["cpu"] = cpu_seconds(programs) - used
         last = images[number].layers[-1]
         path = f"/v2/bench/app/blobs/{last.digest}"
         check(sites[name].ports[-1] if name in sites else port, path, last.size, last.digest.removeprefix("sha256:"))
@@ -183,12 +185,12 @@ class Growth:
         """Returns the mean wall and CPU seconds of a push and of a page of tags."""
         starts = sorted(map(tag_name, range(self.sizes[name])))[:-PAGE_SIZE]
 
-        def timed(operation: Callable[[], None], count: int, deferred: float) -> tuple[float, float]:
+        def timed(operation: Callable[[], None], count: int, quiet: int) -> tuple[float, float]:
             used, start = cpu_seconds(site.nodes), time.perf_counter()
             for _ in range(count):
                 operation()
             wall = time.perf_counter() - start
-            time.sleep(deferred)
+            cpu.wait_until_idle(site.nodes, quiet)
             return wall / count, (cpu_seconds(site.nodes) - used) / count
 
         with Client(site.port) as client:
@@ -201,7 +203,6 @@ class Growth:
                 if len(client.tags(PAGE_SIZE, after=random.choice(starts))) != PAGE_SIZE:
                     raise Failed("a page of tags is incomplete")
 
-            # The wait covers one round of every periodic task, so that work which a push defers counts too.
-            pushes = timed(push, 20, self.bench.choose(3, 0))
-            pages = timed(page, self.bench.choose(500, 50), 0)
+            pushes = timed(push, 20, cpu.AFTER_STORING)
+            pages = timed(page, self.bench.choose(500, 50), cpu.AFTER_HITS)
         return {"push, wall": pushes[0], "push, CPU": pushes[1], "page, wall": pages[0], "page, CPU": pages[1]}

@@ -9,7 +9,7 @@ import time
 from . import memory, servers
 from .client import Stream, check
 from .content import Content
-from .cpu import Meter, apart
+from .cpu import AFTER_HITS, Meter, apart
 from .hot_small import start
 from .processes import Failed
 from .results import OURS, Result
@@ -62,7 +62,7 @@ class Comparison:
 
         def one(name, round_):
             order = random.Random(round_).sample(blobs, len(blobs))
-            with Meter(started[name]) as used:
+            with Meter(started[name], AFTER_HITS) as used:
                 taken, seconds = pull(started[name].port, order, tls)
             return {"efficiency": taken / max(used.seconds, 0.01), "speed": taken / seconds}
 

@@ -3,7 +3,7 @@
 from . import load, servers
 from .client import check
 from .content import Content
-from .cpu import Meter, wait_until_calm
+from .cpu import AFTER_HITS, Meter, wait_until_calm
 from .processes import Failed
 from .results import OURS, Result
 from .rounds import alternate
@@ -35,7 +35,7 @@ class Comparison:
         wait_until_calm(competitors.values())
 
         def one(name, round_):
-            with Meter(competitors[name]) as used:
+            with Meter(competitors[name], AFTER_HITS) as used:
                 try:
                     found = load.wrk(competitors[name].port, paths, connections, self.bench.choose(2, 1),
                                      self.bench.folder, seed=round_ + 1, token=(tokens or {}).get(name, ""), **options)

@@ -6,7 +6,7 @@ import sysconfig
 import time
 
 from . import machine, servers
-from .cpu import Meter
+from .cpu import AFTER_HITS, AFTER_STORING, Meter, wait_until_idle
 from .debian_images import DebianImages
 from .processes import Failed, Program, run
 from .results import OURS
@@ -91,7 +91,7 @@ def measure(bench, result, wall, used, rounds, round_trip):
         server = mirrors[name](folder) if cold else kept[name]
         try:
             # Whatever a mirror cannot answer is not to come from upstream behind its back.
-            with Meter(server) as meter:
+            with Meter(server, AFTER_STORING if cold else AFTER_HITS) as meter:
                 seconds, taken = containerd.fetch(server.port, server.port)
             sizes.add(taken)
             return {"wall": seconds, "cpu": meter.seconds}
@@ -105,6 +105,7 @@ def measure(bench, result, wall, used, rounds, round_trip):
 
     for name in [] if bench.quick else kept:
         one(False, False, name)
+    wait_until_idle(kept.values())
     cases = (("cold", ["direct", *mirrors]), ("warm", list(mirrors)), ("offline", list(mirrors)))
     for case, names in cases[:1] if bench.quick else cases:
         bench.say(f"containerd, {case}")

@@ -53,7 +53,6 @@ def measure(bench):
             server = node if name == OURS else proxy
             with Meter(server) as meter:
                 _, seconds = timed(server.port, path, size)
-                time.sleep(0.3)
             used = meter.seconds
         return {"efficiency": size / used, "speed": size / seconds}
 

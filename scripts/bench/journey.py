@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from .cpu import wait_until_idle
 from .hosted_push import cpu_seconds
 from .hosting import LAYER, Image
 from .journey_sites import Deployment, EnrolledSites, PullThroughCaches
@@ -124,6 +125,7 @@ class Journey:
                 list(pool.map(partial(deployment.pull, image=image, tag=image.name), deployment.links))
             seconds.append(time.monotonic() - start)
             traffic.append(settled_traffic(deployment) - sum(traffic))
+            wait_until_idle(deployment.servers)
             cpu.append(cpu_seconds(deployment.servers) - sum(cpu))
             self.bench.say(f"{name}, {image.name}: {traffic[-1] / 1e6:.1f} MB, {seconds[-1]:.1f} s, {cpu[-1]:.1f} s of CPU")
         return traffic, seconds, cpu

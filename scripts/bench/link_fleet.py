@@ -11,10 +11,12 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from .cpu import AFTER_HITS, wait_until_idle
 from .hosted_push import cpu_seconds, peak_memory
 from .link_lab import Lab
 from .polling_site import PollingSite
-from .processes import Failed
+from .processes import Failed, Observed
+from .results import OURS
 
 # Each site sends one poll and gets one heartbeat in this time.
 POLL_SECONDS = 110
@@ -75,6 +77,7 @@ class Fleet:
         await self.wait_for_all(lambda site: site.offered > start and site.is_polling, "told of the rollout")
         self.lab.record(f"{self.name}, told of a rollout", "s", max(site.told for site in self.sites) - start)
         self.lab.record(f"{self.name}, list fetched", "s", max(site.connected for site in self.sites) - start)
+        await asyncio.to_thread(wait_until_idle, [Observed(OURS, self.office.process)], AFTER_HITS)
         self.lab.record(f"{self.name}, CPU for a rollout", "s", cpu_seconds([self.office.process]) - before)
         self.lab.record(f"{self.name}, memory", "MB", peak_memory([self.office.process]) / 1e6)
 

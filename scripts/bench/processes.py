@@ -108,6 +108,13 @@ class Program:
         self.stop()
 
 
+class Observed(Program):
+    """A process that other code has started and will stop."""
+
+    def __init__(self, name: str, process: subprocess.Popen) -> None:
+        self.name, self.process = name, process
+
+
 def _connects(address, port):
     try:
         socket.create_connection((address, port), 1).close()

@@ -43,7 +43,12 @@ BY_URL, WITH_HEAD_OFFICE = "edgenode, parent by URL", "edgenode with a head offi
 FULL_STORES = "edgenode, full stores"
 PATCH_TOOLS = ("xdelta3", "zstd")
 # By section, the pattern of "QUANTITY: CASE" for the rows that a normal run measures ROUNDS times.
-REPEATED_ROWS = {"clients": "", "rush": "", "far": "", "zone": "", "gossip": "", "bucket": "(Time|CPU time):", "scale": "CPU per request:"}
+REPEATED_ROWS = {
+    "clients": "", "rush": "", "far": "", "zone": "", "gossip": "", "lan": "", "aged": "",
+    "bucket": "(Time|CPU time):", "scale": "CPU per request:",
+}
+# The sections for which the page shows the CPU time of servers that store content.
+STORING_SECTIONS = {"bucket", "clients", "ingest", "journey", "updates"}
 Lines = list[list[str]]
 
 
@@ -105,11 +110,17 @@ class Page:
         sentences = [f"Section `{self.section}`.", *data["notes"], *(f"Not measured: {reason}." for reason in data["missing"])]
         if (build := Build.of(data)) != self.build:
             sentences.insert(1, f"**From another build or machine:** edgenode {build.version}, {build.processor}, {data['date'][:10]}.")
+        if self.omits_deferred_work(self.section):
+            sentences.append("**CPU times end with the transfer and omit later work, such as indexing, so they can show only losses.**")
         if data["quick"]:
             sentences.append("**This was a quick run, too short for comparisons.**")
         elif counts := self.short_sample_counts():
             sentences.append(f"Rounds recorded: {' or '.join(map(str, counts))} instead of {ROUNDS}.")
         return " ".join(sentences)
+
+    def omits_deferred_work(self, section: str) -> bool:
+        """Whether the section's recorded CPU times are only lower bounds."""
+        return section in STORING_SECTIONS and not self.results[section].get("cpu_until_idle")
 
     def short_sample_counts(self) -> list[int]:
         """Returns the numbers of samples in this section's rows that have fewer than the method states."""
@@ -131,15 +142,18 @@ class Page:
         rows = [(Row.find(self.results, label, self.section, quantity, case), against) for label, quantity, case, *against in lines]
         columns = self.columns or list(dict.fromkeys([OURS, *(name for row, _ in rows for name in row.samples)]))
         cells = []
-        for row, against in rows:
+        for (row, against), line in zip(rows, lines, strict=True):
             baseline = row.baseline(against or columns)
+            advantage = row.advantage(baseline) if baseline else ""
+            if advantage and float(advantage) >= 1 and "CPU" in " ".join(line[1:3]) and self.omits_deferred_work(self.section):
+                advantage = ""
             for name, suffix in (OURS, ""), (WITH_HEAD_OFFICE, " with a head office"), (FULL_STORES, " with full stores"):
                 if baseline and name in row.samples:
                     self.note_loss(row.label + suffix, row.advantage(baseline, name))
             if row.samples:
                 values = [f"**{row.cell(name)}**" if name == baseline else row.cell(name) for name in columns]
                 label = f"{row.label} ({row.unit}{'' if row.lower_is_better else ' ↑'})"
-                cells.append([label, *values, row.advantage(baseline) if baseline else ""])
+                cells.append([label, *values, advantage])
         return markdown_table(["case", *map(printed, columns), "advantage"], cells)
 
     def updates(self, lines: Lines) -> str:
@@ -186,6 +200,7 @@ class Page:
             amounts = {name: f"{number(row.value(name))} {unit}" for name in row.samples}
             comparison = "<br>".join(f"{printed(name)}: {amounts[name]}" for name in others if name in amounts)
             remark = ", from another build" * (Build.of(self.results[section]) != self.build)
+            remark += ", without deferred work" * ("CPU" in quantity + case and self.omits_deferred_work(section))
             cells.append([label, amounts[OURS], comparison, f"`{section}`{remark}"])
         return markdown_table(["question", "edgenode", "compared with", "section"], cells)
 

@@ -39,6 +39,7 @@ class Result:
     def data(self, quick, machine, seconds):
         return {"notes": self.notes, "missing": self.missing, "figures": self.figures,
                 "tables": [table.data() for table in self.tables if table.cases], "quick": quick, "seconds": round(seconds),
+                "cpu_until_idle": True,
                 "machine": machine, "date": datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%d %H:%M UTC")}
 
 

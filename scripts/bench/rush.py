@@ -42,6 +42,7 @@ def measure(bench):
         for case in ("cold", "warm"):
             before = sum(cpu.seconds_of(server.tree()) for server in started)
             found[case] = at_once(proxy, started[-1].port)
+            cpu.wait_until_idle(started, cpu.AFTER_STORING if case == "cold" else cpu.AFTER_HITS)
             found[f"{case} cpu"] = sum(cpu.seconds_of(server.tree()) for server in started) - before
         for server in started:
             server.stop()

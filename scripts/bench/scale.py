@@ -136,7 +136,8 @@ def many_objects(bench, count, is_largest, start_up, memory, index, latency, fil
 
     def one(name, round_):
         server = {OURS: node, "nginx, files": files}[name]
-        with cpu.Meter(server) as meter:
+        # The node loads its names and scrubs meanwhile. That is no cost of the hits, and the row for recovery has it.
+        with cpu.Meter(server, quiet=0) as meter:
             found = load.wrk(server.port, some, 64, bench.choose(2, 1), folder, seed=round_ + 1)
         return {"cpu": meter.seconds / found["requests"]}
 

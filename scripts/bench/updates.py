@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from .baseline_cache import cached
+from .cpu import wait_until_idle
 from .hosted_push import cpu_seconds, peak_memory
 from .processes import Failed, run
 from .results import OURS, Result
@@ -105,6 +106,7 @@ class Updates:
         self.times.add(name, way, [duration])
         self.memory.add(name, way, [peak])
         self.bench.say(f"{name}, {way}: {share:.3f} of the bytes, {duration:.2f} of the time, {peak // 10**6} MB")
+        wait_until_idle([node.program for node in network.nodes])
         return [cpu_seconds([node.program]) - seconds for node, seconds in zip(network.nodes, used, strict=True)]
 
     def update(

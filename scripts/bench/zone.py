@@ -111,6 +111,7 @@ listen = "127.0.0.1:{free_port()}"
         pids = [node.pid for node in self.nodes]
         before = cpu.seconds_of(pids)
         requests = load.wrk(self.ports[0], paths, 32, seconds, folder)["requests"]
+        cpu.wait_until_idle(self.nodes, cpu.AFTER_HITS)
         return float((cpu.seconds_of(pids) - before) / requests)
 
 
