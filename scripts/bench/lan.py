@@ -2,17 +2,20 @@
 
 # mypy: allow-untyped-calls
 
+import hashlib
 import os
 import shutil
+import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 from . import after_pull, client, cpu, machine, servers
 from .hosted_push import cpu_seconds, peak_memory
-from .hosting import Client
-from .images import Containerd
+from .hosting import MANIFEST, Blob, Client
 from .local_nodes import (
+    REGISTRY,
     REPOSITORY,
     ExtraCPU,
     Node,
@@ -20,13 +23,12 @@ from .local_nodes import (
     digest_of,
     path_of,
     private_network,
-    size_of,
 )
 from .processes import Failed, Program, free_port, run
 from .results import OURS, Result
 from .rounds import ROUNDS, alternate
 
-FLOOR, REGISTRY = "floor", "docker-registry"
+FLOOR, DISTRIBUTION = "floor", "docker-registry"
 TAIL_BYTES = 64
 Sample = dict[str, float]
 
@@ -48,7 +50,6 @@ class NeighborPulls:
         self.image = origin.publish_noise([bench.choose(1_000_000, 200_000) * share for share in (50, 30, 15, 5)])
         self.large = origin.publish_noise([bench.choose(400_000_000, 40_000_000)])
         self.layer = self.large.layers[0]
-        self.containerd = Containerd(bench, f"{REPOSITORY}@{digest_of(self.image)}")
         self.floor = f"{bench.folder}/floor"
         run(["gcc", "-O2", "-o", self.floor, str(Path(__file__).with_name("floor.c")), "-lcrypto"])
         self.registry = servers.docker_registry(f"{bench.folder}/registry")
@@ -66,7 +67,7 @@ class NeighborPulls:
 
     def measure(self, result: Result) -> None:
         self.bench.say("pulls from a neighbor")
-        ways = {OURS: self.through_nodes, FLOOR: self.through_floor, REGISTRY: self.from_registry}
+        ways = {OURS: self.through_nodes, FLOOR: self.through_floor, DISTRIBUTION: self.from_registry}
         found = alternate(list(ways), self.rounds, lambda name, number: ways[name](number))
         for program in self.registry, *(node.program for node in self.idle):
             program.stop()
@@ -75,8 +76,8 @@ class NeighborPulls:
         for name, samples in found.items():
             for case in "sender", "receiver", "both":
                 used.add(case, name, samples.get(case))
-            times.add("containerd", name, samples.get("containerd"))
-        for case, key, baseline in ("CPU, by the floor", "both", FLOOR), ("time, by docker-registry", "containerd", REGISTRY):
+            times.add("client", name, samples.get("client"))
+        for case, key, baseline in ("CPU, by the floor", "both", FLOOR), ("time, by docker-registry", "client", DISTRIBUTION):
             ratios.add(case, OURS, [ours / theirs for ours, theirs in zip(found[OURS][key], found[baseline][key], strict=True)])
         megabytes = result.table("MB", "MB", scale=1e-6)
         for case in "peak memory", "read for the last bytes":
@@ -86,18 +87,35 @@ class NeighborPulls:
         os.sync()
         machine.take_memory(4 * self.layer.size)
 
-    def fetch_with_containerd(self, port: int) -> float:
+    def fetch(self, port: int, repository: str) -> float:
+        """Returns the seconds in which a client downloads, verifies and stores the image, three blobs at a time as containerd does."""
+
+        def store(blob: Blob) -> None:
+            digest, buffer = hashlib.sha256(), memoryview(bytearray(1 << 20))
+            with Client(port, repository) as source, tempfile.TemporaryFile(dir=self.bench.folder) as file:
+                source.connection.request("GET", f"{source.base}/blobs/{blob.digest}")
+                response = source.connection.getresponse()
+                while count := response.readinto(buffer):
+                    digest.update(buffer[:count])
+                    file.write(buffer[:count])
+                file.flush()
+                os.fsync(file.fileno())
+            if f"sha256:{digest.hexdigest()}" != blob.digest:
+                raise Failed(f"{blob.digest} at port {port}: status {response.status}, or other bytes")
+
         self.prepare_machine()
-        seconds, size = self.containerd.fetch(port, port)
-        if size < size_of(self.image):
-            raise Failed(f"containerd fetched only {size} bytes")
-        return float(seconds)
+        start = time.perf_counter()
+        if client.get(port, f"/v2/{repository}/manifests/{digest_of(self.image)}", headers={"Accept": MANIFEST})[2] != self.image.manifest:
+            raise Failed(f"port {port} did not serve the manifest")
+        with ThreadPoolExecutor(3) as pool:
+            list(pool.map(store, [self.image.config, *self.image.layers]))
+        return time.perf_counter() - start
 
     def through_nodes(self, number: int) -> Sample:
         sender, receiver = pair = self.pairs[number]
         programs = [sender.program, receiver.program]
         self.origin.sent_bytes()
-        sample = {"containerd": self.fetch_with_containerd(receiver.port)}
+        sample = {"client": self.fetch(receiver.port, f"{REGISTRY}/{REPOSITORY}")}
         cpu.wait_until_idle(programs, cpu.AFTER_HITS)
         self.prepare_machine()
         meters = [ExtraCPU(node, idle) for node, idle in zip(pair, self.idle, strict=True)]
@@ -146,4 +164,4 @@ class NeighborPulls:
     def from_registry(self, _: int) -> Sample:
         with cpu.Meter(self.registry) as meter:
             client.timed(self.registry.port, f"/v2/{REPOSITORY}/blobs/{self.layer.digest}", self.layer.size)
-        return {"both": meter.seconds, "containerd": self.fetch_with_containerd(self.registry.port)}
+        return {"both": meter.seconds, "client": self.fetch(self.registry.port, REPOSITORY)}
