@@ -8,7 +8,7 @@ extension ChunkStore {
     /// on every read from disk, and files if they were not verified within `VerifiedFile.lifetime`.
     ///
     /// A corrupt object is removed with its references and reported as an event, and the result is nil.
-    /// - Parameter limit: a file larger than this is returned while its verification is still running
+    /// - Parameter limit: a file larger than this is returned before it is verified
     ///   (`StoredObject.comparison`). If nil, the caller verifies the bytes itself.
     public func object(_ digest: Digest, comparedUpTo limit: Int64? = .max) async throws -> StoredObject? {
         if let hot = cache.object(digest) { return hot }
@@ -25,8 +25,9 @@ extension ChunkStore {
                 guard let limit else {
                     return used(StoredObject(digest: digest, size: row.size, body: .file(file)))
                 }
-                let comparison = verifier.compare(row, file, version: version)
                 let isAwaited = row.size <= limit
+                let byPieces = isAwaited ? nil : try await verifier.comparePieces(row, file, version: version)
+                let comparison = byPieces ?? verifier.compare(row, file, version: version)
                 let object = StoredObject(
                     digest: digest, size: row.size, body: .file(comparison.file),
                     comparison: isAwaited ? nil : comparison)
@@ -69,6 +70,13 @@ extension ChunkStore {
     package func peekObject(_ digest: Digest, comparedUpTo limit: Int64? = .max) async throws -> StoredObject?
     {
         try await StoreUse.unrecorded { try await object(digest, comparedUpTo: limit) }
+    }
+
+    /// Returns the states with which a peer can verify each piece of a blob, or nil if they are not known.
+    package func pieceStates(of digest: Digest) async throws -> PieceStates? {
+        try await index.readers.read { connection in
+            try connection.blob(digest).flatMap { try connection.pieceStates(of: $0) }
+        }
     }
 
     /// Records an access.

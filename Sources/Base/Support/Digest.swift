@@ -113,6 +113,16 @@ public struct DigestHasher: Sendable {
         }
     }
 
+    /// Continues a SHA-256 hash whose first `count` bytes, a multiple of 64, have led to `chainingValue`.
+    package init(resuming chainingValue: [UInt8], after count: Int64) {
+        state = .sha256(SHA256(resuming: chainingValue, after: count))
+    }
+
+    /// SHA-256's intermediate hash value after the last complete block; nil for other algorithms.
+    package var chainingValue: [UInt8]? {
+        if case .sha256(let hash) = state { hash.chainingValue } else { nil }
+    }
+
     public mutating func update(_ bytes: UnsafeRawBufferPointer) {
         switch state {
         case .sha256(var hash):

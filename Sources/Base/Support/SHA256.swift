@@ -9,6 +9,33 @@ public struct SHA256: Sendable {
 
     public init() { SHA256_Init(&state) }
 
+    /// Continues a hash whose first `count` bytes have led to `chainingValue`.
+    /// - Precondition: `count` is a multiple of the block size, 64.
+    init(resuming chainingValue: [UInt8], after count: Int64) {
+        precondition(chainingValue.count == Self.byteCount && count % 64 == 0, "a hash resumes at a block")
+        self.init()
+        withUnsafeMutableBytes(of: &state.h) { words in
+            words.copyBytes(from: chainingValue)
+            Self.convertByteOrder(words)
+        }
+        let bits = UInt64(count) << 3
+        (state.Nl, state.Nh) = (UInt32(truncatingIfNeeded: bits), UInt32(bits >> 32))
+    }
+
+    /// The intermediate hash value after the last complete block, as big-endian words.
+    package var chainingValue: [UInt8] {
+        var bytes = withUnsafeBytes(of: state.h) { Array($0) }
+        bytes.withUnsafeMutableBytes { Self.convertByteOrder($0) }
+        return bytes
+    }
+
+    private static func convertByteOrder(_ words: UnsafeMutableRawBufferPointer) {
+        for offset in stride(from: 0, to: words.count, by: 4) {
+            let word = words.loadUnaligned(fromByteOffset: offset, as: UInt32.self)
+            words.storeBytes(of: word.bigEndian, toByteOffset: offset, as: UInt32.self)
+        }
+    }
+
     public mutating func update(_ bytes: UnsafeRawBufferPointer) {
         SHA256_Update(&state, bytes.baseAddress, bytes.count)
     }

@@ -29,18 +29,18 @@ struct FileBlobSource: VerifiableBlobSource {
 extension VerifiableBlobSource {
     /// Hashes the whole file. `pace` receives the size of each read; if it returns false, the result is nil.
     func actualDigest(pace: (Int) -> Bool) throws -> Digest? {
-        var hasher = DigestHasher(digest.algorithm)
+        var hasher = PieceHasher(digest.algorithm)
         return try hash(0..<size, into: &hasher, pace: pace) ? hasher.finalize() : nil
     }
 
     /// Feeds a range to `hasher`. Returns false if `pace` stopped it.
-    func hash(_ range: Range<Int64>, into hasher: inout DigestHasher, pace: (Int) -> Bool = { _ in true })
+    func hash(_ range: Range<Int64>, into hasher: inout PieceHasher, pace: (Int) -> Bool = { _ in true })
         throws -> Bool
     {
         var offset = range.lowerBound
         while offset < range.upperBound {
             let bytes = try read(offset..<min(offset + (1 << 20), range.upperBound))
-            hasher.update(bytes)
+            bytes.withUnsafeBytes { hasher.update($0) }
             offset += Int64(bytes.count)
             guard pace(bytes.count) else { return false }
         }

@@ -142,6 +142,7 @@ package enum Schema {
     package static func migrate(_ connection: SQLiteConnection) throws(StoreError) {
         try migrate(connection, through: Array(migrations.dropLast(laterMigrations)))
         if try !connection.countsOpenings() { try change(connection, by: countedOpenings) }
+        if try !connection.hasPieceStateTable() { try change(connection, by: pieceStates) }
     }
 
     /// Applies only the given migrations, each in its own transaction.

@@ -29,7 +29,7 @@ extension Ingest {
         // Read first, so that the check that follows also covers these bytes.
         let bytes = try files.read(range, of: file)
         guard let loss = loss() else { return bytes }
-        let (expected, count) = hashed.withLock { ($0.hasher.finalize(), $0.count) }
+        let (expected, count) = hashed.withLock { ($0.finalize(), $0.count) }
         guard range.upperBound <= count, try digest(of: 0..<count, expected.algorithm) == expected
         else { throw loss }
         return bytes

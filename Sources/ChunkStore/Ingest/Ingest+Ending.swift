@@ -127,6 +127,7 @@ extension Ingest {
         await keeping.drained()
         let hasMap = state.withLock { $0.hasMap }
         let hasOffer = offerLog.withLock { $0.offer != nil }
+        let states = digest.algorithm == .sha256 ? pieceStates : nil
         try await environment.pool.run { try self.synchronize() }
         state.withLock { $0.isDurable = true }
         ingests.openBlobs.note(digest, file)
@@ -155,6 +156,7 @@ extension Ingest {
                     try row?.id
                     ?? stage.connection.insertBlob(
                         digest, size: size, location: .file, record: nil, now: stage.now)
+                if let states { try stage.connection.setPieceStates(states, ofBlob: blob) }
                 if staysWhole { try stage.connection.keepWhole(blob: blob) }
                 for reference in references {
                     try stage.connection.setReference(reference, blob: blob, now: stage.now)

@@ -17,8 +17,8 @@ public final class Ingest: Sendable {
     let ingests: IngestManager
     let observer: (any PrefixObserver)?
     let state: Mutex<IngestState>
-    /// The hash state of the contiguous prefix, and the number of bytes hashed.
-    let hashed: Mutex<(hasher: DigestHasher, count: Int64)>
+    /// The hash state of the contiguous prefix.
+    let hashed: Mutex<PieceHasher>
     /// Changes only on the `writing` queue.
     let offerLog: Mutex<OfferLog>
     let writing: SerialQueue
@@ -30,11 +30,6 @@ public final class Ingest: Sendable {
     /// The maximum size of an in-memory ingest, regardless of the small object limit. Using a file, with its
     /// thread switches, would take a third of the CPU time of storing a small body.
     static let inMemoryLimit = StoredObject.inMemoryLimit
-    /// Writers wait when more than this many bytes are written but not yet hashed; those stay in memory. It
-    /// is twice the largest part of an upstream body.
-    private static let hashBacklog: Int64 = 4 << 20
-    /// The read size for hashing bytes that are already on disk.
-    private static let block = 1 << 20
 
     init(
         id: Int64, file: OpenFile, isInMemory: Bool = false, expected: Digest?, state: IngestState,
@@ -48,7 +43,7 @@ public final class Ingest: Sendable {
         self.observer = observer
         self.ingests = ingests
         self.state = Mutex(state)
-        hashed = Mutex((hasher: DigestHasher(expected?.algorithm ?? .sha256), count: 0))
+        hashed = Mutex(PieceHasher(expected?.algorithm ?? .sha256))
         offerLog = Mutex(OfferLog(offer, at: ingests.environment.layout.partialOffer(id), in: files))
         let workers = isInMemory ? nil : ingests.environment.workers
         writing = SerialQueue(on: workers)
@@ -110,6 +105,12 @@ public final class Ingest: Sendable {
     ///   throw the same error), `.lengthMismatch` for a write beyond the known size, the ingest's failure, or
     ///   `.released`.
     public func write(_ bytes: some ByteSource, at offset: Int64) async throws {
+        try await write(bytes, at: offset, step: nil)
+    }
+
+    /// Like `write(_:at:)`, for a piece that need not be hashed again.
+    /// - Parameter step: the result of hashing exactly these bytes.
+    package func write(_ bytes: some ByteSource, at offset: Int64, step: PieceStep?) async throws {
         let range = offset..<offset + Int64(bytes.count)
         guard !range.isEmpty else { return }
         runningWrites.wrappingAdd(1, ordering: .relaxed)
@@ -119,7 +120,7 @@ public final class Ingest: Sendable {
             throw error
         }
         do {
-            let plan = try claimRange(range, of: bytes)
+            let plan = try claimRange(range, of: bytes, step: observer?.needsBytes == true ? nil : step)
             blobWriter.space.add(plan.count - range.length)
             try await write(plan, of: bytes, at: offset)
         } catch {
@@ -131,11 +132,15 @@ public final class Ingest: Sendable {
 
     /// Claims the missing parts of `range` and queues the part that extends the contiguous prefix for
     /// hashing.
-    private func claimRange(_ range: Range<Int64>, of bytes: some ByteSource) throws -> IngestState.Plan {
+    private func claimRange(_ range: Range<Int64>, of bytes: some ByteSource, step: PieceStep?) throws
+        -> IngestState.Plan
+    {
         do {
             let (plan, starts) = try state.withLock { state in
                 let plan = try state.plan(range)
                 state.reserved += plan.count
+                // Bytes that another writer has claimed may differ from those that were hashed.
+                if let step, plan.runs == [step.range] { state.steps[step.range.lowerBound] = step }
                 guard let run = plan.hashed else { return (plan, false) }
                 // Enqueue under the lock, so that runs are hashed in the order in which they were assigned.
                 return (plan, hashing.append { self.hash(run, of: bytes, from: range.lowerBound) })
@@ -207,95 +212,7 @@ public final class Ingest: Sendable {
         if blobWriter.space.isWithinCapacity(wanted) { blobWriter.health.refused(error, size: wanted) }
     }
 
-    // MARK: hashing
-
-    /// Queues hashing of bytes that were written ahead of the contiguous prefix. They are read back in small
-    /// pieces, so that no thread is occupied for long.
-    /// - Returns: true if the hashing queue must be started.
-    private func queueReadingBack(_ range: Range<Int64>) -> Bool {
-        var starts = false
-        var start = range.lowerBound
-        while start < range.upperBound {
-            let piece = start..<min(range.upperBound, start + 4 * Int64(Self.block))
-            if hashing.append({ self.readBack(piece) }) { starts = true }
-            start = piece.upperBound
-        }
-        return starts
-    }
-
-    /// Hashes bytes that were written earlier.
-    func hashFromDisk(_ range: Range<Int64>) {
-        if queueReadingBack(range) { hashing.start() }
-    }
-
-    private func readBack(_ range: Range<Int64>) {
-        let length = min(Self.block, Int(range.length))
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: length, alignment: 64)
-        defer { buffer.deallocate() }
-        var offset = range.lowerBound
-        while offset < range.upperBound, state.withLock({ $0.failure == nil }) {
-            let wanted = min(buffer.count, Int(range.upperBound - offset))
-            let target = UnsafeMutableRawBufferPointer(rebasing: buffer[..<wanted])
-            do {
-                let count = try files.read(from: file, into: target, at: offset)
-                guard count == wanted else {
-                    throw StoreError.lengthMismatch(expected: range.upperBound, found: offset + Int64(count))
-                }
-            } catch {
-                fail((error as? FileError).map { StoreError($0) as any Error } ?? error)
-                return
-            }
-            advance(UnsafeRawBufferPointer(target), at: offset)
-            offset += Int64(wanted)
-        }
-    }
-
-    private func hash(_ run: Range<Int64>, of bytes: some ByteSource, from offset: Int64) {
-        guard state.withLock({ $0.failure == nil }) else { return }
-        bytes.withBytes { raw in
-            let part = Int(run.lowerBound - offset)..<Int(run.upperBound - offset)
-            advance(UnsafeRawBufferPointer(rebasing: raw[part]), at: run.lowerBound)
-        }
-    }
-
-    private func advance(_ bytes: UnsafeRawBufferPointer, at offset: Int64) {
-        hashed.withLock { hashed in
-            hashed.hasher.update(bytes)
-            hashed.count = offset + Int64(bytes.count)
-        }
-        do { try observer?.observe(bytes, at: offset) } catch {
-            fail(error)
-            return
-        }
-        let waiting = state.withLock { state in
-            state.hashed = offset + Int64(bytes.count)
-            return state.assigned - state.hashed <= Self.hashBacklog ? state.takeHashWaiters() : []
-        }
-        for continuation in waiting { continuation.resume() }
-    }
-
-    private func hashingCaughtUp() async {
-        await withCheckedContinuation { continuation in
-            let go = state.withLock { state in
-                if state.failure != nil || state.assigned - state.hashed <= Self.hashBacklog { return true }
-                state.hashWaiters.append(continuation)
-                return false
-            }
-            if go { continuation.resume() }
-        }
-    }
-
-    /// Returns the hash of the contiguous prefix. Call it after the queues are drained.
-    func currentDigest() -> Digest { hashed.withLock { $0.hasher.finalize() } }
-
     static func resume(_ ready: [(IngestState.Waiter, Result<Range<Int64>, any Error>)]) {
         for (waiter, result) in ready { waiter.continuation.resume(with: result) }
-    }
-}
-
-extension IngestState {
-    mutating func takeHashWaiters() -> [CheckedContinuation<Void, Never>] {
-        defer { hashWaiters.removeAll() }
-        return hashWaiters
     }
 }

@@ -39,6 +39,8 @@ struct IngestState: Sendable {
     /// The lengths of the prefixes that are queued for hashing and already hashed.
     var assigned: Int64 = 0
     var hashed: Int64 = 0
+    /// The pieces beyond the hashed prefix that their writers have hashed, by offset.
+    var steps: [Int64: PieceStep] = [:]
     /// The end of the preallocated range.
     var setAside: Int64 = 0
     /// The error with which the disk rejected a write. Further writes fail, but present bytes stay readable.

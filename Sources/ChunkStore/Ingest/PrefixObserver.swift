@@ -6,8 +6,11 @@ public protocol PrefixObserver: AnyObject, Sendable {
     /// Whether the observer is never slower than hashing, for any input. If so, a small ingest is hashed on
     /// the writer's thread.
     var isQuick: Bool { get }
+    /// Whether the observer needs all bytes. If not, it is spared the pieces that their writer has hashed.
+    var needsBytes: Bool { get }
 }
 
 extension PrefixObserver {
     public var isQuick: Bool { false }
+    public var needsBytes: Bool { true }
 }

@@ -18,7 +18,7 @@ public struct StoredObject: Sendable {
     /// The blob's size in bytes.
     public let size: Int64
     public let body: Body
-    /// The running verification, if the caller chose not to wait for it.
+    /// The pending verification, if the caller chose not to wait for it.
     public let comparison: FileVerification?
 
     public init(digest: Digest, size: Int64, body: Body, comparison: FileVerification? = nil) {

@@ -1,7 +1,7 @@
 import Support
 import Synchronization
 
-/// Verifies blob files against their digests before they are served. Concurrent requests share one run.
+/// Verifies blob files before they are served, whole or piece by piece. Concurrent requests share the work.
 final class FileVerifier: Sendable {
     private let environment: StoreEnvironment
     private let index: StoreIndex
@@ -9,6 +9,8 @@ final class FileVerifier: Sendable {
     private let blobWriter: BlobWriter
     private let ingests: IngestManager
     private let comparisons = Mutex<[Digest: FileVerification]>([:])
+    /// The files that are partly verified. The limit is in pieces, each of which takes about 100 bytes.
+    private let partlyVerified = Mutex(SieveCache<Digest, VerifiedPieces>(limit: 128 << 10))
 
     init(
         environment: StoreEnvironment, index: StoreIndex, cache: HotCache, blobWriter: BlobWriter,
@@ -23,6 +25,55 @@ final class FileVerifier: Sendable {
 
     /// Bytes read per step before the thread is yielded to other work.
     private static let stepSize: Int64 = 4 << 20
+
+    /// Returns a verification that reads only the pieces that are asked for, or nil if the blob has no states yet.
+    /// - Parameter version: the digest's change count from before the file was looked up.
+    func comparePieces(_ row: BlobRow, _ file: OpenFile, version: UInt32) async throws -> FileVerification? {
+        guard let pieces = try await pieces(of: row, file, version) else { return nil }
+        let source = FileBlobSource(digest: row.digest, size: row.size, file: file, files: environment.files)
+        let isProven = Atomic(false)
+        return FileVerification(file) { [self] range in
+            if isProven.load(ordering: .relaxed) { return true }
+            let isIntact = await pieces.verify(range, of: source, on: environment.workers)
+            if isIntact, !pieces.isComplete { return true }
+            let isFirst = partlyVerified.withLock {
+                $0.peek(row.digest) === pieces && $0.remove(row.digest) != nil
+            }
+            if isIntact, isFirst {
+                let object = StoredObject(digest: row.digest, size: row.size, body: .file(file))
+                cache.fill(cache.cached(object, modified: pieces.modified), version: version)
+            }
+            // The states may be at fault, so only the digest can condemn the file.
+            if !isIntact, await !compareAgain(row, file) { return false }
+            isProven.store(true, ordering: .relaxed)
+            return true
+        }
+    }
+
+    /// Verifies a whole file regardless of earlier results.
+    private func compareAgain(_ row: BlobRow, _ file: OpenFile) async -> Bool {
+        cache.markSuspect(row.digest)
+        let comparison = compare(row, file, version: cache.version(of: row.digest))
+        // A running verification may be that of the file's replacement.
+        return await comparison.passes() && comparison.file.modified == file.modified
+    }
+
+    private func pieces(of row: BlobRow, _ file: OpenFile, _ version: UInt32) async throws -> VerifiedPieces?
+    {
+        let (modified, now) = (file.modified, environment.clock.milliseconds())
+        let isValid = { (pieces: VerifiedPieces) in
+            pieces.modified == modified && pieces.version == version
+                && (0..<VerifiedFile.lifetime).contains(now - pieces.began)
+        }
+        if let known = partlyVerified.withLock({ $0.value(for: row.digest) }), isValid(known) { return known }
+        guard let states = try await index.readers.read({ try $0.pieceStates(of: row) }) else { return nil }
+        return partlyVerified.withLock { known in
+            if let other = known.peek(row.digest), isValid(other) { return other }
+            let pieces = VerifiedPieces(states, modified: modified, version: version, began: now)
+            _ = known.insert(pieces, for: row.digest, cost: min(states.ends.count, 32 << 10))
+            return pieces
+        }
+    }
 
     /// Starts verifying a blob's file, or joins a running verification. An intact file is then cached, and a
     /// corrupt one is removed.
@@ -55,9 +106,11 @@ final class FileVerifier: Sendable {
         let modified = file.modified
         let what: String
         do {
-            let found = try await digest(
-                of: FileBlobSource(digest: row.digest, size: row.size, file: file, files: environment.files))
+            let hasher = try await hash(
+                FileBlobSource(digest: row.digest, size: row.size, file: file, files: environment.files))
+            let found = hasher.finalize()
             if found == row.digest {
+                if let states = hasher.states(size: row.size) { Task { try? await save(states, of: row) } }
                 cache.fill(cache.cached(object, modified: modified), version: version)
                 return .sound
             }
@@ -72,8 +125,19 @@ final class FileVerifier: Sendable {
         return .damaged(what)
     }
 
-    private func digest(of source: FileBlobSource) async throws -> Digest {
-        var hasher = DigestHasher(source.digest.algorithm)
+    /// Adds the states of a blob that an earlier release stored, or replaces corrupt ones. If that fails, the next
+    /// verification reads the whole file and tries again.
+    private func save(_ states: PieceStates, of row: BlobRow) async throws {
+        guard states.ends.count > 1, try await index.readers.read({ try $0.pieceStates(of: row) }) != states
+        else { return }
+        try await index.writer.transaction { stage in
+            guard let blob = try stage.connection.blob(row.digest)?.id else { return }
+            try stage.connection.setPieceStates(states, ofBlob: blob)
+        }
+    }
+
+    private func hash(_ source: FileBlobSource) async throws -> PieceHasher {
+        var hasher = PieceHasher(source.digest.algorithm)
         var offset: Int64 = 0
         while offset < source.size {
             if ingests.registry.withLock({ $0.isClosed }) { throw StoreError.closed }
@@ -85,6 +149,6 @@ final class FileVerifier: Sendable {
             }
             offset = range.upperBound
         }
-        return hasher.finalize()
+        return hasher
     }
 }

@@ -35,13 +35,14 @@ import Testing
         struct Peer: Sendable {
             let key: NodeKey
             var fault: Fault?
+            var kind = PieceList.Kind.states
             var asked = 0
         }
 
         let body: [UInt8]
         /// Made once: they are in every answer.
         private let digest: Digest
-        private let digests: [[UInt8]]
+        private let digests: [PieceList.Kind: [[UInt8]]]
         let ask: ContentRequest
         let cluster: ClusterID
         private let peers: Mutex<[NodeID: Peer]>
@@ -55,10 +56,16 @@ import Testing
             digest = Digest(.sha256, of: body)
             let count = PieceList(transfer: .digest(digest), size: Int64(body.count), signer: list[0].key.id)
                 .pieceCount
-            digests = (0..<count).map { piece in
+            let pieces = (0..<count).map { piece in
                 let range = PieceList.range(of: piece, size: Int64(body.count))
-                return PieceListStore.digest(Array(body[Int(range.lowerBound)..<Int(range.upperBound)]))
+                return Array(body[Int(range.lowerBound)..<Int(range.upperBound)])
             }
+            var hash = SHA256()
+            let states = pieces.dropLast().map { piece in
+                hash.update(piece)
+                return hash.chainingValue
+            }
+            digests = [.hashes: pieces.map(PieceListStore.digest), .states: states + [digest.bytes]]
             ask = ContentRequest(.blob(digest))
             peers = Mutex(Dictionary(uniqueKeysWithValues: list.map { ($0.key.id, $0) }))
         }
@@ -67,7 +74,9 @@ import Testing
         var transfer: TransferKey { .digest(digest) }
 
         func list(_ key: NodeKey, from first: Int, wrong: Int? = nil) -> PieceList.Part {
-            var list = PieceList(transfer: transfer, size: size, signer: key.id)
+            let kind = peers.withLock { $0[key.id]?.kind } ?? .states
+            let digests = digests[kind] ?? []
+            var list = PieceList(transfer: transfer, size: size, signer: key.id, kind: kind)
             for piece in 0..<list.pieceCount {
                 list.append(piece == wrong ? digests[piece].map { $0 ^ 1 } : digests[piece])
             }
@@ -100,7 +109,7 @@ import Testing
             }
             guard let peer else { throw .unknown }
             switch request {
-            case .find(_, _, let known, _, _):
+            case .find(_, _, let known, _, _, _):
                 switch peer.fault {
                 case .stallsAtList where known > 0: return try await silence(timeout)
                 case .garbage where known > 0: return .ok([1, 2, 3])
@@ -181,13 +190,20 @@ import Testing
 
     /// Fetches the body from peers with these faults, nearest first.
     /// - Parameters:
+    ///   - kinds: the lists of the first peers. The others send states.
     ///   - stored: the number of bytes that the ingest has at the start.
     ///   - kept: a part of the first piece that an earlier transfer has left.
-    private func fetch(_ faults: [Fault?], stored: Int = 0, kept: PartialPiece? = nil) async throws -> (
+    private func fetch(
+        _ faults: [Fault?], kinds: [PieceList.Kind] = [], stored: Int = 0, kept: PartialPiece? = nil
+    ) async throws -> (
         Outcome, [NodeID]
     ) {
         let credentials = try TestRoot().credentials()
-        let list = try faults.map { Peers.Peer(key: try NodeKey.generate(), fault: $0) }
+        let list = try faults.enumerated().map { number, fault in
+            Peers.Peer(
+                key: try NodeKey.generate(), fault: fault,
+                kind: number < kinds.count ? kinds[number] : .states)
+        }
         let peers = Peers(Self.body, credentials.cluster, list)
         let nodes = list.map(\.key.id)
         let blamed = Mutex(Set<NodeID>())
@@ -216,6 +232,7 @@ import Testing
         do {
             try await transfer.run(into: ingest, reading: { 0 })
             outcome.bytes = try await ingest.read(0..<Int64(Self.body.count))
+            #expect(try await .digest(ingest.seal().0) == peers.transfer)
         } catch {
             outcome.failure = error
         }
@@ -266,9 +283,11 @@ import Testing
         #expect(wrong.map(\.node) == [liar])
     }
 
-    @Test(arguments: Fault.allCases)
-    func survivesFaultyNearestPeerAndReportsCorruption(fault: Fault) async throws {
-        let (outcome, nodes) = try await fetch([fault, nil])
+    @Test(
+        arguments: Fault.allCases,
+        [[PieceList.Kind.states, .states], [.hashes, .hashes], [.states, .hashes], [.hashes, .states]])
+    func survivesFaultyNearestPeerAndReportsCorruption(fault: Fault, kinds: [PieceList.Kind]) async throws {
+        let (outcome, nodes) = try await fetch([fault, nil], kinds: kinds)
         #expect(outcome.bytes == Self.body, "\(String(describing: outcome.failure))")
         #expect(outcome.blamed == (fault.isBadData ? [nodes[0]] : []))
     }

@@ -84,7 +84,7 @@ extension WireCheck {
     }
 
     private func checkPart(_ part: PieceList.Part) throws(WireViolation) {
-        var list = PieceList(transfer: part.transfer, size: part.size, signer: part.signer)
+        var list = PieceList(transfer: part.transfer, size: part.size, signer: part.signer, kind: part.kind)
         let before = list
         if !list.extend(with: part, in: WireBench.shared.cluster) {
             try WireViolation.check(list == before, "a list that took a part it refused")

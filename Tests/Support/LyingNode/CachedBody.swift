@@ -12,6 +12,7 @@ struct CachedBody: Sendable {
     let digest: Digest
     let bytes: [UInt8]
     private let pieces: [[UInt8]]
+    private let states: [[UInt8]]
 
     /// - Parameters:
     ///   - digest: what it is asked for by.
@@ -22,6 +23,12 @@ struct CachedBody: Sendable {
         pieces = (0..<PieceList.pieceCount(of: size)).map { piece in
             let range = PieceList.range(of: piece, size: size)
             return PieceListStore.digest(Array(bytes[Int(range.lowerBound)..<Int(range.upperBound)]))
+        }
+        var hash = SHA256()
+        states = pieces.indices.map { piece in
+            let range = PieceList.range(of: piece, size: size)
+            hash.update(Array(bytes[Int(range.lowerBound)..<Int(range.upperBound)]))
+            return range.upperBound == size ? hash.finalize() : hash.chainingValue
         }
     }
 
@@ -34,9 +41,11 @@ struct CachedBody: Sendable {
     var size: Int64 { Int64(bytes.count) }
 
     /// What an honest holder says of it.
-    func found(after known: Int, _ credentials: ClusterCredentials) -> FindResponse {
-        var list = PieceList(transfer: .digest(digest), size: size, signer: credentials.id)
-        for piece in pieces { list.append(piece) }
+    func found(after known: Int, kind: PieceList.Kind = .hashes, _ credentials: ClusterCredentials)
+        -> FindResponse
+    {
+        var list = PieceList(transfer: .digest(digest), size: size, signer: credentials.id, kind: kind)
+        for piece in kind == .hashes ? pieces : states { list.append(piece) }
         let now = Date()
         return FindResponse(
             metadata: ContentMetadata(

@@ -25,7 +25,7 @@ struct LaterMember {
             }
             switch request {
             case .ping: return .reply(PeerReply.ok(Self.more).encoded)
-            case .find(let ask, _, let known, _, _):
+            case .find(let ask, _, let known, _, _, _):
                 guard ask.subject == .blob(cached.digest) else { return .reply(PeerReply.notCached.encoded) }
                 return .reply(PeerReply.ok(Self.grown(cached.found(after: known, credentials))).encoded)
             case .bytes(_, _, let range): return .reply(PeerReply.ok(cached.read(range)).encoded)

@@ -35,7 +35,8 @@ enum Lie: String, Sendable, CaseIterable {
 
     func answer(_ request: PeerRequest, _ body: CachedBody, _ credentials: ClusterCredentials) -> Answer {
         switch request {
-        case .find(_, _, let known, _, _): found(body.found(after: known, credentials))
+        case .find(_, _, let known, _, _, let wantsStates):
+            found(body.found(after: known, kind: wantsStates ? .states : .hashes, credentials))
         case .bytes(_, _, let range): piece(body.read(range))
         default: .reply(PeerReply.unsupported.encoded)
         }

@@ -39,7 +39,7 @@ struct LyingMember {
                     return .reply(PeerReply.notCached.encoded)
                 }
                 return .reply(PeerReply.ok(said).encoded)
-            case .find(let ask, _, _, _, _), .bytes(let ask, _, _):
+            case .find(let ask, _, _, _, _, _), .bytes(let ask, _, _):
                 guard case .blob(let digest) = ask.subject, let (lie, body) = known[digest] else {
                     return .reply(PeerReply.notCached.encoded)
                 }

@@ -32,6 +32,7 @@ public final class DigestVerifier: BodyVerifier {
     public init() {}
     public func observe(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {}
     public var isQuick: Bool { true }
+    public var needsBytes: Bool { false }
     public func conclude(size: Int64, source: Origin, file: FileSlice?) async throws -> VerificationResult {
         VerificationResult(.verified)
     }

@@ -192,10 +192,11 @@ public final class FetchCoordinator: Sendable {
         }
     }
 
-    /// Returns a cached object for a response. The verification of a large file may still be running.
+    /// Returns a cached object for a response. A large file may not be verified yet.
     package func cached(_ digest: Digest) async throws -> StoredObject? {
         let object = try await store.object(digest, comparedUpTo: policy.comparedFirst)
-        guard let comparison = object?.comparison, policy.verificationTimeout > .zero else { return object }
+        guard let comparison = object?.comparison, !comparison.isPiecewise, policy.verificationTimeout > .zero
+        else { return object }
         let outcome = OneShot<Bool>()
         let deadline = monotonicClock.now + policy.verificationTimeout
         Task { outcome.fulfil(await comparison.passes()) }

@@ -3,11 +3,11 @@ import HTTPFront
 import Support
 import Synchronization
 
-/// A file that is sent while it is being verified against its digest. The last bytes wait for the result, so
-/// that no client mistakes a corrupt body for a complete one.
+/// A file that is sent while it is being verified. Each piece is verified before it is sent. Of a file without piece
+/// states, the last bytes wait for its digest, so that no client mistakes a corrupt body for a complete one.
 final class UnverifiedBody: BodyProducer {
-    /// The number of bytes sent between two checks of the verification status.
-    private static let part: Int64 = 16 << 20
+    /// The number of bytes sent between two checks.
+    private static let part = 4 * PieceStates.pieceLength
 
     private let object: StoredObject
     private let file: OpenFile
@@ -24,13 +24,15 @@ final class UnverifiedBody: BodyProducer {
     func next() async throws -> BodyPart? {
         let left = left.withLock { $0 }
         guard !left.isEmpty else { return nil }
-        let open = Holdback(total: object.size).limit(contiguousEnd: object.size)
+        let size = object.size
+        let open = comparison.isPiecewise ? size : Holdback(total: size).limit(contiguousEnd: size)
         let isOpen = left.lowerBound < open
-        let isSound = if isOpen { !comparison.hasFailed } else { await comparison.passes() }
+        let end = min(left.upperBound, (left.lowerBound / Self.part + 1) * Self.part, isOpen ? open : size)
+        let isSound =
+            if isOpen { await comparison.allows(left.lowerBound..<end) } else { await comparison.passes() }
         guard isSound else {
             throw StoreError.damaged(object.digest, what: "the cached file does not match its digest")
         }
-        let end = min(left.upperBound, left.lowerBound + Self.part, isOpen ? open : object.size)
         self.left.withLock { $0 = end..<left.upperBound }
         return .file(FileSlice(file: file, range: left.lowerBound..<end))
     }

@@ -27,6 +27,7 @@ final class VerifierFeed: PrefixObserver {
     }
 
     var isQuick: Bool { verifier.isQuick }
+    var needsBytes: Bool { verifier.needsBytes }
 
     /// The digest of the bytes passed to `feed`; nil while the ingest does the hashing.
     var digest: Digest? { state.withLock { $0.hasher?.finalize() } }

@@ -7,11 +7,16 @@ struct CachedBody: LocalBody {
     let metadata: ContentMetadata
     let transfer: TransferKey
     private let object: StoredObject
+    private let store: ChunkStore?
 
-    /// - Parameter transfer: the key of the download that fetched the bytes, for peers that started under
-    ///   that key.
-    init(_ object: StoredObject, metadata: ContentMetadata, transfer: TransferKey) {
+    /// - Parameters:
+    ///   - store: nil for an object that is only in memory.
+    ///   - transfer: the key of the download that fetched the bytes, for peers that started under that key.
+    init(
+        _ object: StoredObject, in store: ChunkStore? = nil, metadata: ContentMetadata, transfer: TransferKey
+    ) {
         self.object = object
+        self.store = store
         self.metadata = metadata
         self.transfer = transfer
     }
@@ -21,11 +26,13 @@ struct CachedBody: LocalBody {
     var present: [Range<Int64>] { object.size > 0 ? [0..<object.size] : [] }
 
     func read(_ range: Range<Int64>) async throws -> [UInt8] {
-        if object.comparison?.hasFailed == true {
+        if await object.comparison?.allows(range) == false {
             throw StoreError.damaged(object.digest, what: "the cached file does not match its digest")
         }
         return try await object.read(range)
     }
+
+    func pieceStates() async throws -> PieceStates? { try await store?.pieceStates(of: object.digest) }
 
     func waitForMore(than count: Int64, within timeout: Duration) async {}
 }

@@ -63,6 +63,8 @@ final class DownloadBody: LocalBody {
         return try await ingest.read(range)
     }
 
+    func pieceStates() async throws -> PieceStates? { ingest.pieceStates }
+
     func begun(_ range: Range<Int64>) -> [UInt8]? {
         isPrivate || !subscription.download.isPrivate ? subscription.download.arriving.read(range) : nil
     }

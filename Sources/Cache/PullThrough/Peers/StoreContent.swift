@@ -91,7 +91,7 @@ package final class StoreContent: LocalContent {
         {
             key = .download(download)
         }
-        return .cached(CachedBody(object, metadata: ContentMetadata(reference), transfer: key))
+        return .cached(CachedBody(object, in: store, metadata: ContentMetadata(reference), transfer: key))
     }
 
     /// Returns the synthesized content that a recent statement referred to.

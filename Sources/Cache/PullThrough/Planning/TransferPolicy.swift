@@ -17,8 +17,8 @@ public struct TransferPolicy: Sendable {
     /// sent. A larger file is verified while it is sent, because clients would notice the wait.
     public var comparedFirst = Self.comparedFirst
     package static let comparedFirst: Int64 = 32 << 20
-    /// How long the response for a larger file still waits for verification. A fast disk reads most files in
-    /// this time.
+    /// How long the response for a larger file without piece states still waits for verification. A fast disk reads
+    /// most files in this time.
     public var verificationTimeout: Duration = .milliseconds(250)
 
     /// The successive pauses before all sources of a digest-named body are retried after all have failed.

@@ -8,8 +8,11 @@ package enum PeerRequest: Hashable, Sendable {
     case exchange([UInt8])
     /// Requests the state of cached content, long-polling until more than `knownBytes` are present or
     /// `timeout` milliseconds have passed. The response includes the piece digests from index `knownPieces`,
-    /// or the content itself if `wantsBytes` is set and the content is small.
-    case find(ContentRequest, knownBytes: Int64, knownPieces: Int, timeout: UInt32, wantsBytes: Bool)
+    /// or the content itself if `wantsBytes` is set and the content is small. With `wantsStates`, the digests may be
+    /// of the kind `states`.
+    case find(
+        ContentRequest, knownBytes: Int64, knownPieces: Int, timeout: UInt32, wantsBytes: Bool,
+        wantsStates: Bool = false)
     /// Requests a byte range of at most `PeerExchange.pieceLength`.
     case bytes(ContentRequest, TransferKey, Range<Int64>)
     /// Requests the last result that the peer's own upstream returned for a mutable name.
@@ -49,13 +52,14 @@ package enum PeerRequest: Hashable, Sendable {
         case .exchange(let bytes):
             writer.write(UInt8(1))
             writer.write(bytes)
-        case .find(let contentRequest, let knownBytes, let knownPieces, let timeout, let wantsBytes):
+        case .find(
+            let contentRequest, let knownBytes, let knownPieces, let timeout, let wantsBytes, let wantsStates):
             writer.write(UInt8(2))
             contentRequest.write(to: &writer)
             writer.write(knownBytes)
             writer.write(UInt32(clamping: knownPieces))
             writer.write(timeout)
-            writer.write(UInt8(wantsBytes ? 1 : 0))
+            writer.write(UInt8((wantsBytes ? 1 : 0) | (wantsStates ? 2 : 0)))
         case .bytes(let contentRequest, let transfer, let range):
             writer.write(UInt8(3))
             contentRequest.write(to: &writer)
@@ -103,9 +107,11 @@ package enum PeerRequest: Hashable, Sendable {
             let request = try ContentRequest(from: &reader)
             let knownBytes: Int64 = try reader.read()
             guard knownBytes >= 0 else { throw .malformed("negative byte count") }
+            let (knownPieces, timeout) = (Int(try reader.read(UInt32.self)), try reader.read(UInt32.self))
+            let flags: UInt8 = try reader.read()
             return .find(
-                request, knownBytes: knownBytes, knownPieces: Int(try reader.read(UInt32.self)),
-                timeout: try reader.read(), wantsBytes: try reader.read(UInt8.self) & 1 != 0)
+                request, knownBytes: knownBytes, knownPieces: knownPieces, timeout: timeout,
+                wantsBytes: flags & 1 != 0, wantsStates: flags & 2 != 0)
         case 3:
             let (request, transfer) = (try ContentRequest(from: &reader), try TransferKey(from: &reader))
             let start: Int64 = try reader.read()
@@ -150,6 +156,11 @@ extension ReferenceName {
 }
 
 extension ContentRequest {
+    /// Whether SHA-256's states at the ends of the pieces can prove the content.
+    var isProvableByStates: Bool {
+        if case .blob(let digest) = subject { digest.algorithm == .sha256 } else { false }
+    }
+
     package init(from reader: inout WireReader) throws(WireError) {
         switch try reader.read(UInt8.self) {
         case 1: self.init(.blob(try Digest(from: &reader)))

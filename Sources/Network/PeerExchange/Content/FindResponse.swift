@@ -41,7 +41,7 @@ package struct FindResponse: Hashable, Sendable {
         var writer = WireWriter(capacity: 256)
         metadata.write(to: &writer)
         transfer.write(to: &writer)
-        let flags = [isComplete, pieces != nil, bytes != nil, isFed, isFollowing]
+        let flags = [isComplete, pieces != nil, bytes != nil, isFed, isFollowing, pieces?.kind == .states]
         writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         let runs = present.prefix(Self.rangeLimit)
         writer.writeNumber(runs.count)
@@ -73,7 +73,9 @@ package struct FindResponse: Hashable, Sendable {
             last = end
         }
         self.present = present
-        pieces = flags & 2 != 0 ? try PieceList.Part(from: &reader) : nil
+        pieces =
+            flags & 2 != 0
+            ? try PieceList.Part(from: &reader, kind: flags & 32 != 0 ? .states : .hashes) : nil
         bytes = flags & 4 != 0 ? Array(try reader.readBlock(limit: Self.inlineLimit)) : nil
     }
 }

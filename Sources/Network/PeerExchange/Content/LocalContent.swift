@@ -75,6 +75,8 @@ package protocol LocalBody: Sendable {
     var arriving: Int64 { get }
     /// Reads a range that is present.
     func read(_ range: Range<Int64>) async throws -> [UInt8]
+    /// Returns SHA-256's states for the pieces that have been hashed, or nil if they would take another pass.
+    func pieceStates() async throws -> PieceStates?
     /// Is called when a range is sent to the peer.
     func noteSent(_ range: Range<Int64>)
     /// Returns the unverified bytes of a range within a partially received piece.
@@ -92,6 +94,7 @@ extension LocalBody {
     package var hasFailed: @Sendable () -> Bool { { false } }
     package var isFollowing: Bool { false }
     package var arriving: Int64 { 0 }
+    package func pieceStates() async throws -> PieceStates? { nil }
     package func noteSent(_ range: Range<Int64>) {}
     package func begun(_ range: Range<Int64>) -> [UInt8]? { nil }
 

@@ -1,3 +1,4 @@
+internal import NIOCore
 package import Support
 
 /// A peer's response to a `PeerRequest`.
@@ -35,6 +36,25 @@ package enum PeerReply: Hashable, Sendable {
             writer.writeText(String(reason.prefix(400)))
         }
         return writer.bytes
+    }
+
+    /// Like `encoded`, with a single copy of the content.
+    var buffer: ByteBuffer {
+        guard case .ok(let bytes) = self else { return ByteBuffer(bytes: encoded) }
+        var buffer = ByteBufferAllocator().buffer(capacity: bytes.count + 1)
+        buffer.writeInteger(UInt8(0))
+        buffer.writeBytes(bytes)
+        return buffer
+    }
+
+    /// Like `init(parsing:)`, with a single copy of the content.
+    init(_ message: ByteBuffer) throws(WireError) {
+        var rest = message
+        guard rest.readInteger(as: UInt8.self) == 0 else {
+            try self.init(parsing: Array(buffer: message))
+            return
+        }
+        self = .ok(Array(buffer: rest))
     }
 
     package init(parsing bytes: [UInt8]) throws(WireError) {

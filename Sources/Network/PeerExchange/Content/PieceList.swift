@@ -1,3 +1,4 @@
+internal import ChunkStore
 package import Gossip
 package import Support
 
@@ -5,6 +6,14 @@ package import Support
 /// a piece does not match its digest, its sender is at fault; if all pieces match but the body does not, the
 /// signer is.
 package struct PieceList: Hashable, Sendable {
+    /// What the digests of a list are.
+    package enum Kind: Hashable, Sendable {
+        /// The hash of each piece alone.
+        case hashes
+        /// The body's `PieceStates`. Verifying its pieces then also computes its digest.
+        case states
+    }
+
     package static let digestByteCount = 32
     /// The maximum number of digests in one part.
     package static let partLimit = 32
@@ -15,26 +24,27 @@ package struct PieceList: Hashable, Sendable {
     /// The size of the body in bytes.
     package let size: Int64
     package let signer: NodeID
+    package let kind: Kind
     package private(set) var digests: [[UInt8]] = []
+    /// What `PieceCheck` needs for each piece: its hash, or the states before and after it.
+    private(set) var checksums: [[UInt8]] = []
     /// A hash chain over all digests so far.
     private var chain = [UInt8](repeating: 0, count: 32)
 
-    package init(transfer: TransferKey, size: Int64, signer: NodeID) {
-        (self.transfer, self.size, self.signer) = (transfer, size, signer)
+    package init(transfer: TransferKey, size: Int64, signer: NodeID, kind: Kind = .hashes) {
+        (self.transfer, self.size, self.signer, self.kind) = (transfer, size, signer, kind)
     }
 
-    package static func pieceCount(of size: Int64) -> Int {
-        Int(size / PeerExchange.pieceLength) + (size % PeerExchange.pieceLength > 0 ? 1 : 0)
-    }
+    package static func pieceCount(of size: Int64) -> Int { PieceStates.pieceCount(of: size) }
 
     package var pieceCount: Int { Self.pieceCount(of: size) }
 
     package static func range(of piece: Int, size: Int64) -> Range<Int64> {
-        let start = Int64(piece) * PeerExchange.pieceLength
-        return start..<min(size, start + PeerExchange.pieceLength)
+        PieceStates.range(of: piece, size: size)
     }
 
     package mutating func append(_ digest: [UInt8]) {
+        checksums.append(kind == .hashes ? digest : (digests.last ?? PieceStates.initial) + digest)
         digests.append(digest)
         chain = Blake2b.hash(chain + digest, count: 32)
     }
@@ -42,7 +52,7 @@ package struct PieceList: Hashable, Sendable {
     /// Returns the message that is signed for the list so far.
     private func statement(in cluster: ClusterID) -> [UInt8] {
         var writer = WireWriter(capacity: 160)
-        writer.write(Array("edgenode piece list v1".utf8))
+        writer.write(Array((kind == .hashes ? "edgenode piece list v1" : "edgenode piece states v1").utf8))
         writer.write(cluster.bytes)
         transfer.write(to: &writer)
         writer.write(size)
@@ -54,17 +64,20 @@ package struct PieceList: Hashable, Sendable {
     /// Returns the digests from index `first`, with a signature over the entire list up to the last of them.
     /// - Precondition: `key` is the signer's.
     package func part(from first: Int, limit: Int = partLimit, in cluster: ClusterID, key: NodeKey) -> Part {
-        var upTo = PieceList(transfer: transfer, size: size, signer: signer)
-        for digest in digests.prefix(first + limit) { upTo.append(digest) }
+        var upTo = self
+        if digests.count > first + limit {
+            upTo = PieceList(transfer: transfer, size: size, signer: signer, kind: kind)
+            for digest in digests.prefix(first + limit) { upTo.append(digest) }
+        }
         return Part(
-            transfer: transfer, size: size, signer: signer, first: first,
+            transfer: transfer, size: size, signer: signer, kind: kind, first: first,
             digests: Array(upTo.digests.dropFirst(first)), signature: key.sign(upTo.statement(in: cluster)))
     }
 
     /// Appends the next part.
     /// - Returns: false if the part is not the next one or its signature is invalid.
     package mutating func extend(with part: Part, in cluster: ClusterID) -> Bool {
-        guard part.transfer == transfer, part.size == size, part.signer == signer,
+        guard part.transfer == transfer, part.size == size, part.signer == signer, part.kind == kind,
             part.first == digests.count,
             part.digests.count + digests.count <= pieceCount
         else { return false }
@@ -80,19 +93,21 @@ package struct PieceList: Hashable, Sendable {
         package let transfer: TransferKey
         package let size: Int64
         package let signer: NodeID
+        package let kind: Kind
         package let first: Int
         package let digests: [[UInt8]]
         package let signature: [UInt8]
 
         init(
-            transfer: TransferKey, size: Int64, signer: NodeID, first: Int, digests: [[UInt8]],
+            transfer: TransferKey, size: Int64, signer: NodeID, kind: Kind, first: Int, digests: [[UInt8]],
             signature: [UInt8]
         ) {
-            (self.transfer, self.size, self.signer) = (transfer, size, signer)
+            (self.transfer, self.size, self.signer, self.kind) = (transfer, size, signer, kind)
             (self.first, self.digests, self.signature) = (first, digests, signature)
         }
 
-        package init(from reader: inout WireReader) throws(WireError) {
+        package init(from reader: inout WireReader, kind: Kind = .hashes) throws(WireError) {
+            self.kind = kind
             transfer = try TransferKey(from: &reader)
             size = try reader.read()
             guard size >= 0, PieceList.pieceCount(of: size) <= PieceList.pieceLimit else {

@@ -49,10 +49,13 @@ package final class ContentServer: Sendable {
             switch request {
             case .exchange, .trial: return .unsupported
             case .ping: return .ok([])
-            case .find(let contentRequest, let knownBytes, let knownPieces, let timeout, let wantsBytes):
+            case .find(
+                let contentRequest, let knownBytes, let knownPieces, let timeout, let wantsBytes,
+                let wantsStates):
                 return try await find(
                     contentRequest, for: peer, knownBytes: knownBytes, knownPieces: knownPieces,
-                    timeout: .milliseconds(Int64(min(timeout, 1000))), wantsBytes: wantsBytes)
+                    timeout: .milliseconds(Int64(min(timeout, 1000))), wantsBytes: wantsBytes,
+                    wantsStates: wantsStates)
             case .bytes(let contentRequest, let transfer, let range):
                 return try await streaming { try await bytes(contentRequest, transfer, range, for: peer) }
             // Earlier releases ask for the chunks of a module zip, and fetch all of it after this reply.
@@ -99,7 +102,7 @@ package final class ContentServer: Sendable {
     private func find(
         _ request: ContentRequest, for peer: PeerIdentity, knownBytes: Int64, knownPieces: Int,
         timeout: Duration,
-        wantsBytes: Bool
+        wantsBytes: Bool, wantsStates: Bool
     ) async throws -> PeerReply {
         switch await content.find(request, for: peer) {
         case .notCached: return .notCached
@@ -115,7 +118,8 @@ package final class ContentServer: Sendable {
             {
                 found.bytes = try await body.read(0..<size)
             } else if let size = body.metadata.size, knownPieces < PieceList.pieceCount(of: size) {
-                found.pieces = try await pieceLists.part(of: body, after: knownPieces)
+                found.pieces = try await pieceLists.part(
+                    of: body, after: knownPieces, allowsStates: wantsStates)
                 if found.pieces == nil, body.isComplete, pieceLists.isHashing(body.transfer) {
                     return .busy(100)
                 }

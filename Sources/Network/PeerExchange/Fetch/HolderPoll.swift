@@ -96,7 +96,8 @@ struct HolderPoll {
         let wait = known != nil && listMayContinue ? .zero : limits.poll
         let request = PeerRequest.find(
             transfer.ask, knownBytes: knownBytes, knownPieces: known ?? pieceCount,
-            timeout: UInt32(wait / .milliseconds(1)), wantsBytes: false)
+            timeout: UInt32(wait / .milliseconds(1)), wantsBytes: false,
+            wantsStates: transfer.ask.isProvableByStates)
         var timeout = CallTimeout(silence: limits.answer + limits.poll, inAll: limits.behind)
         if isWhole != false { timeout.work = limits.hashing }
         if known != nil, isWhole == true, timeouts == 0 { inbox.yield(.hashing(node)) }

@@ -142,7 +142,8 @@ extension PeerNetwork {
         async -> Answer
     {
         let request = PeerRequest.find(
-            contentRequest, knownBytes: 0, knownPieces: 0, timeout: 0, wantsBytes: wantsBytes)
+            contentRequest, knownBytes: 0, knownPieces: 0, timeout: 0, wantsBytes: wantsBytes,
+            wantsStates: contentRequest.isProvableByStates)
         do {
             var timeout = CallTimeout(silence: FindCalls.answerWithin, inAll: Self.objectTimeout)
             // A member whose disk hangs must not hold up each of a build's many small files for that long.

@@ -55,14 +55,14 @@ extension PeerTransfer {
         -> Event
     {
         let (bytes, start) = (piece.parts.whole ?? [], piece.parts.range.lowerBound)
-        let actual = PieceListStore.digest(bytes)
-        guard actual == digest else {
-            return .verified(piece, digest: digest, .differs(actual, sender: piece.soleSender))
+        let check = PieceCheck(bytes, at: start, against: digest)
+        guard check.isRight else {
+            return .verified(piece, digest: digest, .differs(check.actual, sender: piece.soleSender))
         }
         let senders = piece.parts.senders
         for node in senders.keys { observe(node, .delivered) }
         holders.served(senders)
-        do { try await ingest.write(bytes, at: start) } catch { return .refused(error) }
+        do { try await ingest.write(bytes, at: start, step: check.step) } catch { return .refused(error) }
         let wrong = (suspect?.given ?? []).filter {
             !$0.isOf(Array(bytes[Int($0.range.lowerBound - start)..<Int($0.range.upperBound - start)]))
         }

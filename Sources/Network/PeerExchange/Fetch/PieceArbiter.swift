@@ -13,8 +13,8 @@ package struct PieceArbiter: Sendable {
         case ignored
         /// - Parameter isNews: the part contains new digests.
         case taken(isNews: Bool)
-        /// The supplier switched between relaying another node's list and signing its own, so its list must
-        /// be read again from the start.
+        /// The supplier switched between relaying another node's list and signing its own, or between the kinds
+        /// of lists, so its list must be read again from the start.
         case signedByAnother
         /// The part has an invalid signature or differs from another peer's list. Only the complete body can
         /// show which list is wrong; the supplier must be dropped.
@@ -88,6 +88,7 @@ package struct PieceArbiter: Sendable {
     /// The number of digests received from the current supplier.
     package var readCount: Int { list?.digests.count ?? 0 }
 
+    /// Returns an element of `PieceList.checksums`.
     package func digest(of piece: Int) -> [UInt8]? {
         known.indices.contains(piece) ? known[piece].digest : nil
     }
@@ -102,25 +103,28 @@ package struct PieceArbiter: Sendable {
 
     package mutating func read(_ part: PieceList.Part, from node: NodeID) -> Reading {
         guard node == supplier else { return .ignored }
-        if let list, part.signer != list.signer {
+        if let list, part.signer != list.signer || part.kind != list.kind {
             changes += 1
             guard changes <= Self.changeLimit else { return .refused }
             self.list = nil
             return .signedByAnother
         }
-        var next = list ?? PieceList(transfer: transfer, size: size, signer: part.signer)
+        var next = list ?? PieceList(transfer: transfer, size: size, signer: part.signer, kind: part.kind)
         guard part.first == next.digests.count else { return .ignored }
         guard next.extend(with: part, in: cluster),
-            zip(next.digests, known).allSatisfy({ $0 == $1.digest })
+            zip(next.checksums, known).allSatisfy({ Self.agree($0, $1.digest) })
         else { return .refused }
-        guard written.allSatisfy({ next.digests.count <= $0 || next.digests[$0] == $1 }) else {
+        guard written.allSatisfy({ next.digests.count <= $0 || Self.agree(next.checksums[$0], $1) }) else {
             return .contradicts
         }
         list = next
-        let fresh = next.digests.dropFirst(known.count)
+        let fresh = next.checksums.dropFirst(known.count)
         known += fresh.map { Known(digest: $0, trafficSource: node) }
         return .taken(isNews: !fresh.isEmpty)
     }
+
+    /// Checksums from lists of different kinds cannot be compared.
+    private static func agree(_ a: [UInt8], _ b: [UInt8]) -> Bool { a.count != b.count || a == b }
 
     // MARK: pieces
 
@@ -141,7 +145,7 @@ package struct PieceArbiter: Sendable {
         _ piece: Int, from node: NodeID, by digest: [UInt8], actual: [UInt8]
     ) -> Ruling {
         guard digest == self.digest(of: piece) else { return .moot }
-        let isVouched = readCount > piece
+        let isVouched = readCount > piece && list?.checksums[piece] == digest
         // The supplier's bytes do not match its own list.
         if node == supplier, isVouched { return withdraw(by: [node], clearing: accused.map(\.node)) }
         guard accused.contains(where: { $0.piece == piece && $0.node != node && $0.digest == actual }) else {

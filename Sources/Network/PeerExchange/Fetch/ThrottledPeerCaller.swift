@@ -222,7 +222,7 @@ extension PeerRequest {
     /// Whether the reply can carry content rather than just a short message.
     fileprivate var bringsContent: Bool {
         switch self {
-        case .find(_, _, _, _, let wantsBytes): wantsBytes
+        case .find(_, _, _, _, let wantsBytes, _): wantsBytes
         case .bytes, .recipe, .chunks, .layerDelta, .tunnel: true
         case .exchange, .statement, .ping, .trial, .hosting, .service: false
         }

@@ -14,7 +14,7 @@ package struct PartialPiece: Sendable {
     }
 
     package let range: Range<Int64>
-    /// The digest of the whole piece according to the piece list, or nil if it is unknown.
+    /// The checksum of the whole piece according to the piece list, or nil if it is unknown.
     package var digest: [UInt8]?
     /// Keyed by start offset.
     private var parts: [Int64: [UInt8]] = [:]
@@ -96,5 +96,8 @@ package struct PartialPiece: Sendable {
     }
 
     /// Whether the piece is complete and matches its digest in the piece list.
-    package var isRight: Bool { digest != nil && whole.map(PieceListStore.digest) == digest }
+    package var isRight: Bool {
+        guard let digest, let whole else { return false }
+        return PieceCheck(whole, at: range.lowerBound, against: digest).isRight
+    }
 }

@@ -3,7 +3,7 @@ package import Gossip
 package import Support
 internal import Synchronization
 
-/// The piece lists that this node can serve: its own, computed on first request, and those of other nodes for
+/// The piece lists that this node can serve: its own, and those of other nodes for
 /// bodies that it is fetching from peers.
 package final class PieceListStore: Sendable {
     /// The maximum number of bodies whose lists are kept.
@@ -27,7 +27,7 @@ package final class PieceListStore: Sendable {
             let joined = parts[start...].prefix { Self.end(of: $0) <= known + PieceList.partLimit }
             guard let first = joined.first, let last = joined.last else { return nil }
             return PieceList.Part(
-                transfer: last.transfer, size: last.size, signer: last.signer, first: known,
+                transfer: last.transfer, size: last.size, signer: last.signer, kind: last.kind, first: known,
                 digests: Array(joined.flatMap(\.digests).dropFirst(known - first.first)),
                 signature: last.signature)
         }
@@ -78,11 +78,16 @@ package final class PieceListStore: Sendable {
 
     /// Returns the part after the first `known` digests, covering the present bytes of `body`, or nil if no
     /// further digest is available yet. It takes at most a second, however slow the body is to read.
-    package func part(of body: any LocalBody, after known: Int) async throws -> PieceList.Part? {
+    /// - Parameter allowsStates: whether the peer takes a body's states. Otherwise, the pieces are hashed for it.
+    package func part(of body: any LocalBody, after known: Int, allowsStates: Bool = false) async throws
+        -> PieceList.Part?
+    {
         guard let size = body.metadata.size else { return nil }
         let front =
             body.isComplete ? size : body.present.first.map { $0.lowerBound == 0 ? $0.upperBound : 0 } ?? 0
-        if let other = state.withLock({ $0.others[body.transfer] }) {
+        if let other = state.withLock({ $0.others[body.transfer] }),
+            allowsStates || other.parts.first?.kind != .states
+        {
             let isCurrent = other.retired.map {
                 $0.until > clock.now && !$0.isVoid() && !body.isFed
                     && Int64(other.count) * PeerExchange.pieceLength >= front
@@ -92,8 +97,14 @@ package final class PieceListStore: Sendable {
         let pieceCount = PieceList.pieceCount(of: size)
         guard known < pieceCount else { return nil }
         let present = front >= size ? pieceCount : Int(front / PeerExchange.pieceLength)
-        let list = try await ownList(of: body, size: size)
-            .list(upTo: min(known + PieceList.partLimit, present), of: body, known: known, clock: clock)
+        let count = min(known + PieceList.partLimit, present)
+        var list = PieceList(transfer: body.transfer, size: size, signer: credentials.id, kind: .states)
+        if allowsStates, let states = try await body.pieceStates() {
+            for state in states.ends.prefix(count) { list.append(state) }
+        } else {
+            list = try await ownList(of: body, size: size)
+                .list(upTo: count, of: body, known: known, clock: clock)
+        }
         guard list.digests.count > known else { return nil }
         return list.part(from: known, in: credentials.cluster, key: credentials.key)
     }

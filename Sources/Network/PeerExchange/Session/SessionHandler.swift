@@ -249,7 +249,8 @@ final class SessionHandler: ChannelInboundHandler {
 
     private func receive(_ fragment: FrameCodec.Fragment) {
         if let unproven { met(unproven) }
-        touch()
+        // The call keeps the session open during a reply.
+        if fragment.isLast || !fragment.isReply { touch() }
         if fragment.isReply, fragment.bytes.readableBytes >= Self.largeFragmentSize {
             times.noteReceived(isLarge: true, now: readTime())
         }
@@ -272,7 +273,7 @@ final class SessionHandler: ChannelInboundHandler {
             sender?.record(probe)
         } else if context?.channel.isWritable == true {
             probe.received = NIODeadline.now().uptimeNanoseconds / 1000
-            send(Array(probe.encoded.readableBytesView), call: DelayProbe.call, isReply: true)
+            send(probe.encoded, call: DelayProbe.call, isReply: true)
         }
     }
 
@@ -280,7 +281,7 @@ final class SessionHandler: ChannelInboundHandler {
         // Discard the reply to an abandoned call.
         guard let waiting = calls.removeValue(forKey: call) else { return }
         do throws(WireError) {
-            waiting.promise.succeed(try PeerReply(parsing: Array(bytes.readableBytesView)))
+            waiting.promise.succeed(try PeerReply(bytes))
         } catch {
             waiting.promise.fail(PeerFailure.malformed("\(error)"))
         }
@@ -329,10 +330,10 @@ final class SessionHandler: ChannelInboundHandler {
         _ reply: PeerReply, to call: UInt32, isUrgent: Bool = false, _ written: EventLoopPromise<Void>? = nil
     ) {
         guard let sender, failure == nil else {
-            return send(reply.encoded, call: call, isReply: true, written)
+            return send(reply.buffer, call: call, isReply: true, written)
         }
         touch()
-        sender.send(ByteBuffer(bytes: reply.encoded), call: call, isUrgent: isUrgent, written: written)
+        sender.send(reply.buffer, call: call, isUrgent: isUrgent, written: written)
     }
 
     private func seal(_ fragment: FrameCodec.Fragment, to buffer: inout ByteBuffer) -> Bool {
@@ -352,16 +353,16 @@ final class SessionHandler: ChannelInboundHandler {
     }
 
     private func send(
-        _ message: [UInt8], call: UInt32, isReply: Bool, _ written: EventLoopPromise<Void>? = nil
+        _ message: ByteBuffer, call: UInt32, isReply: Bool, _ written: EventLoopPromise<Void>? = nil
     ) {
         guard var codec, let context, failure == nil else {
             written?.fail(failure ?? .closed("session ended"))
             return
         }
-        var buffer = context.channel.allocator.buffer(capacity: message.count + 64)
+        var buffer = ByteBuffer()
         do throws(FrameCodec.Failure) {
             try codec.write(
-                ByteBuffer(bytes: message), call: call, isReply: isReply, to: &buffer,
+                message, call: call, isReply: isReply, to: &buffer,
                 allocator: context.channel.allocator)
         } catch {
             written?.fail(PeerFailure.closed("the peer connection reached the message limit of its key"))
@@ -404,7 +405,7 @@ final class SessionHandler: ChannelInboundHandler {
         silentSince = silentSince ?? now
         scheduleCheck(times.nextCheck(timeout, begun: now), now: now)
         keepIfTunnel(request)
-        send(request.encoded, call: call, isReply: false)
+        send(ByteBuffer(bytes: request.encoded), call: call, isReply: false)
     }
 
     private func keepIfTunnel(_ request: PeerRequest) {
@@ -445,7 +446,7 @@ final class SessionHandler: ChannelInboundHandler {
         if let pingTime, pingTime <= now {
             times.notePing()
             // Only the arrival of the reply matters, so no call waits for it.
-            send(PeerRequest.ping.encoded, call: takeCallNumber(), isReply: false)
+            send(ByteBuffer(bytes: PeerRequest.ping.encoded), call: takeCallNumber(), isReply: false)
         }
         let next = calls.values.map { times.nextCheck($0.timeout, begun: $0.begun) }.min()
         if let next { scheduleCheck(next, now: now) }
