@@ -10,7 +10,7 @@ extension ChunkStore {
     ) async throws -> VerifyReport {
         let damagedIndex = try await checkIndex()
         try await maintenance.quarantine.run(isThorough: true)
-        let walk = maintenance.scrubber(on: environment.pool)
+        let walk = maintenance.scrubber(on: environment.pool, recompresses: true)
         var report = try await walk.walk(pace: { _ in true }, progress: { state, _ in progress(state) })
         report.damagedIndex = damagedIndex
         let found = Set(report.damaged.map(\.digest))
@@ -60,9 +60,10 @@ extension ChunkStore {
 
     /// Converts a deduplicated blob back into a whole file.
     /// - Returns: false if the blob is not deduplicated.
+    /// - Throws: `StoreError.noSpace` if it does not fit below the high watermark.
     @discardableResult
     package func rehydrate(_ digest: Digest) async throws -> Bool {
-        try await maintenance.rehydrator.rehydrate(digest) { false }
+        try await maintenance.rehydrations.rehydrate(digest, displacing: .nothing)
     }
 
     /// Evicts a blob now, as regular eviction would, unless it is pinned.

@@ -81,7 +81,12 @@ extension ChunkStore {
 
     /// Records an access.
     private func used(_ object: StoredObject) -> StoredObject {
-        if StoreUse.isRecorded { cache.touch(object.digest) }
+        if StoreUse.isRecorded {
+            cache.touch(object.digest)
+            if case .recipe(let reader) = object.body {
+                (reader as? PackRecipeReader)?.rehydrateWhenRead(in: maintenance.rehydrations)
+            }
+        }
         flushManyTouches()
         return object
     }

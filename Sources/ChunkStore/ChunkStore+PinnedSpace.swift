@@ -31,18 +31,13 @@ extension ChunkStore {
         }
     }
 
-    /// The size of the content that pins protect, before deduplication.
-    package func pinnedBytes() async throws -> Int64 {
-        let pins = try await maintenance.pinResolver.pinnedContent()
-        return try await index.readers.read { connection in
-            var digests = pins.reached
-            for pattern in pins.patterns {
-                for reference in try connection.references(prefix: pattern.prefix)
-                where pattern.matches(reference.name.text) {
-                    digests.insert(reference.digest)
-                }
-            }
-            return try digests.reduce(0) { $0 + (try connection.blob($1)?.size ?? 0) }
-        }
+    /// The space that the content that pins protect takes.
+    package func pinnedBytes() async throws -> Int64 { try await maintenance.pinResolver.pinnedBytes() }
+
+    /// Deduplicates pinned content until `bytes` more fit beside it. This is the last resort for a release, because
+    /// it makes reads of that content slow.
+    /// - Returns: whether they fit.
+    package func deduplicatePinned(toFit bytes: Int64) async throws -> Bool {
+        try await maintenance.evictor.deduplicatePinned(downTo: try await sizeLimit() - bytes)
     }
 }

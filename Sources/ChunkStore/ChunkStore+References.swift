@@ -190,6 +190,7 @@ extension ChunkStore {
             try await index.writer.transaction(apply)
         }
         index.catalog.notePins()
+        if !added.isEmpty { maintenance.rehydrations.notePinsChanged() }
         return isDurable
     }
 

@@ -1,33 +1,48 @@
 import Deflate
 import Support
 
-/// Decides how much space deduplicating a cold blob must save, depending on the other stored blobs.
+/// Decides how much space deduplicating a blob must save, depending on the other stored blobs.
 struct DeduplicationPolicy: Sendable {
-    /// Deduplicating the first build of an image takes more space than before, so it must save at least this
-    /// fraction of another build.
-    private static let enough = 0.3
+    enum Reason {
+        /// The operator has asked for it with `StoreConfiguration.deduplicateAfter`, so a small saving is enough.
+        case age
+        /// Space is short. The saving must be worth a slow read.
+        case space
+    }
 
     let environment: StoreEnvironment
     let index: StoreIndex
     let blobReader: BlobReader
     let chunkIndexer: ChunkIndexer
     let thread: BlockingPool
-    /// Blobs last read before this time are cold. In milliseconds since 1970.
-    let coldBefore: Int64
+    let reason: Reason
+    /// Whether another whole blob may be deduplicated next, provided that it is not a sole copy.
+    let isCandidate: @Sendable (BlobRow) -> Bool
     let pace: @Sendable (Int) -> Bool
+
+    /// Deduplicating the first build of an image takes more space than before, so it must save at least this
+    /// fraction of another build.
+    private var enough: Double { reason == .age ? 0.3 : 0.5 }
+    /// The fraction that a layer must save if it is not the first build.
+    private var layerSaving: Double { reason == .age ? 1.0 / 8 : 1.0 / 3 }
 
     /// - Returns: the required saving as a fraction of the blob's size, or nil if the blob is known not to
     ///   qualify without reading it.
     func leastSaving(_ row: BlobRow) async throws -> DeduplicationThreshold? {
         guard try await chunkIndexer.isLayer(row) else {
             let shared = try await chunkIndexer.shared(of: row) ?? 0
-            return DeduplicationThreshold(others: shared * 8 >= row.size ? 0 : 1.0 / 16, layers: 1.0 / 8)
+            if reason == .age {
+                return DeduplicationThreshold(
+                    others: shared * 8 >= row.size ? 0 : 1.0 / 16, layers: layerSaving)
+            }
+            if shared * 2 < row.size, try await chunkIndexer.shareInPacks(row.digest) < enough { return nil }
+            return DeduplicationThreshold(others: 0, layers: layerSaving)
         }
         let first = DeduplicationThreshold(others: 0, layers: -0.3)
-        let next = DeduplicationThreshold(others: 0, layers: 1.0 / 8)
-        for relative in try await chunkIndexer.relatives(of: row.digest) where relative.share >= Self.enough {
+        let next = DeduplicationThreshold(others: 0, layers: layerSaving)
+        for relative in try await chunkIndexer.relatives(of: row.digest) where relative.share >= enough {
             let isNext = try await index.readers.read { connection in
-                try connection.blob(relative.digest).map { try self.isCandidate($0, connection) } ?? false
+                try connection.blob(relative.digest).map { try self.mayFollow($0, connection) } ?? false
             }
             if isNext { return first }
         }
@@ -42,8 +57,8 @@ struct DeduplicationPolicy: Sendable {
     }
 
     /// Whether a whole blob may be deduplicated next, and would then share this blob's chunks.
-    private func isCandidate(_ row: BlobRow, _ connection: SQLiteConnection) throws -> Bool {
-        try row.location == .file && row.used < coldBefore && !connection.needsOwnFile(row, environment)
+    private func mayFollow(_ row: BlobRow, _ connection: SQLiteConnection) throws -> Bool {
+        try row.location == .file && isCandidate(row) && !connection.needsOwnFile(row, environment)
     }
 
     private enum OtherBuild {
@@ -65,7 +80,7 @@ struct DeduplicationPolicy: Sendable {
         }
         if rows.contains(where: { $0.row.location == .recipe }) { return .deduplicated }
         let candidates = try index.readers.readHere { connection in
-            try rows.filter { try isCandidate($0.row, connection) }
+            try rows.filter { try mayFollow($0.row, connection) }
         }
         let nearest = candidates.max { files.fit($0.locations) < files.fit($1.locations) }
         guard let nearest else { return nil }
@@ -73,7 +88,7 @@ struct DeduplicationPolicy: Sendable {
             let opened = chunkIndexer.recipeHere(of: nearest.row.digest)?.opened ?? []
             let similarity = try Likeness(
                 of: row, recipe, to: nearest.row, opened, nearest.locations, blobReader, pace)
-            return (similarity?.share ?? 0) >= Self.enough ? .whole : nil
+            return (similarity?.share ?? 0) >= enough ? .whole : nil
         } catch is ChunkingError {
             // The other layer changed on disk after it was indexed.
             return nil

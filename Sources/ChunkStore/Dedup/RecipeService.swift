@@ -2,39 +2,30 @@ import Logging
 import Support
 import Synchronization
 
-/// Opens deduplicated blobs for reading, detects which of them are hot, and removes those that can no longer
-/// be rebuilt.
+/// Opens deduplicated blobs for reading and removes those that can no longer be rebuilt.
 final class RecipeService: RecipeOpener {
     private let environment: StoreEnvironment
     private let index: StoreIndex
     private let blobWriter: BlobWriter
     private let chunkReader: ChunkReader
     private let ingests: IngestManager
-    private let policy: Mutex<RehydrationPolicy>
     private let proofs = RecipeVerifier()
     /// The running removals, by the number of the chunk that failed verification.
     private let damaged = Mutex<[Int64: Task<Void, Never>]>([:])
-    /// Called with a blob that should be rehydrated. Does not block.
-    private let becameHot: @Sendable (Digest) -> Void
 
     init(
         environment: StoreEnvironment, index: StoreIndex, blobWriter: BlobWriter, chunkReader: ChunkReader,
-        ingests: IngestManager, becameHot: @escaping @Sendable (Digest) -> Void
+        ingests: IngestManager
     ) {
         self.environment = environment
         self.index = index
         self.blobWriter = blobWriter
         self.chunkReader = chunkReader
         self.ingests = ingests
-        self.becameHot = becameHot
-        policy = Mutex(RehydrationPolicy(window: environment.configuration.maintenance.unfoldWindow))
     }
 
     func open(_ blob: BlobRow, with connection: SQLiteConnection) throws -> (any RecipeReader)? {
-        guard let reader = try chunkReader.recipeReader(for: blob, with: connection) else { return nil }
-        let now = environment.clock.milliseconds()
-        if policy.withLock({ $0.read(blob.digest, now: now) }) { becameHot(blob.digest) }
-        return reader
+        try chunkReader.recipeReader(for: blob, with: connection)
     }
 
     func verify(_ reader: any RecipeReader, rebuilt: Int64) async throws {

@@ -1,4 +1,5 @@
 import Support
+import Synchronization
 
 /// Converts deduplicated blobs back into whole files. The file is rebuilt, verified, synced and moved into
 /// place, and then the recipe is deleted.
@@ -12,35 +13,39 @@ struct Rehydrator: Sendable {
     let thread: BlockingPool
     let throttle: Throttle
 
-    /// - Returns: false if the blob is not deduplicated or `shouldStop` returned true.
-    /// - Throws: `StoreError.noSpace`, `.damaged`, or disk and index errors. The blob then stays
-    ///   deduplicated.
-    func rehydrate(_ digest: Digest, shouldStop: @escaping @Sendable () -> Bool) async throws -> Bool {
-        let found = try await thread.run { () -> (BlobRow, PackRecipeReader)? in
-            try index.readers.readHere { connection in
-                guard let row = try connection.blob(digest), row.location == .recipe,
-                    let reader = try chunkReader.recipeReader(for: row, with: connection)
-                else { return nil }
-                return (row, reader)
-            }
+    /// Returns nil if the blob is not deduplicated, or is corrupt and was removed.
+    func reader(of digest: Digest) async throws -> PackRecipeReader? {
+        guard let row = try await index.readers.read({ try $0.blob(digest) }), row.location == .recipe else {
+            return nil
         }
-        guard let (row, reader) = found else { return false }
-        let id = try ingests.registry.withLock { registry throws(StoreError) in try registry.takeID() }
-        try await blobWriter.space.reserve(row.size)
-        let file: OpenFile
         do {
-            let written = try await throttle.behind.locked {
-                try await thread.run { try write(reader, to: id, shouldStop) }
-            }
-            guard let written else {
-                await discardUnlessMoved(id, row.size)
-                return false
-            }
-            file = written
+            return try await index.readers.read { try chunkReader.recipeReader(for: row, with: $0) }
+        } catch StoreError.damaged(_, let what) {
+            try await dropDamaged(row, what)
+            return nil
+        }
+    }
+
+    /// Rehydrates a blob whose size the caller has reserved. The reservation is released if that fails.
+    /// - Returns: false if the blob is no longer deduplicated, is corrupt and was removed, or the store is closing.
+    /// - Throws: disk and index errors. The blob then stays deduplicated.
+    func rehydrate(_ row: BlobRow, through rehydration: Rehydration) async throws -> Bool {
+        let id: Int64
+        do {
+            id = try ingests.registry.withLock { registry throws(StoreError) in try registry.takeID() }
         } catch {
+            blobWriter.space.add(-row.size)
+            throw error
+        }
+        let file: OpenFile
+        do { file = try await write(rehydration, to: id) } catch {
+            rehydration.abandon()
             // Nothing was moved, so release the reservation even if no file exists yet.
             await Thread.run { ingests.discardPartial(id, reserved: row.size) }
-            throw error
+            if error is CancellationError { return false }
+            guard case StoreError.damaged(_, let what) = error else { throw error }
+            try await dropDamaged(row, what)
+            return false
         }
         do {
             if try await commit(row, id, file) { return true }
@@ -52,31 +57,49 @@ struct Rehydrator: Sendable {
         }
     }
 
-    /// Returns nil if stopped. Blocks.
-    private func write(_ reader: PackRecipeReader, to id: Int64, _ shouldStop: () -> Bool) throws -> OpenFile?
-    {
-        let file = try storing { () throws(FileError) in
-            try environment.files.open(environment.layout.partial(id), .createNew)
-        }
-        var hasher = DigestHasher(reader.recipe.blob.algorithm)
-        var offset: Int64 = 0
-        while offset < reader.size {
-            if shouldStop() { return nil }
-            let bytes = try reader.readHere(offset..<min(offset + (1 << 20), reader.size))
-            hasher.update(bytes)
-            let at = offset
-            try bytes.withUnsafeBytes { raw in
-                try storing { () throws(FileError) in try environment.files.write(raw, to: file, at: at) }
+    /// Writes the blob in steps, so that the work moves to threads of normal priority as soon as a reader shares it.
+    /// - Throws: `CancellationError` if the store is closing.
+    private func write(_ rehydration: Rehydration, to id: Int64) async throws -> OpenFile {
+        let reader = rehydration.reader
+        let file = try await environment.pool.run {
+            try storing { () throws(FileError) in
+                try environment.files.open(environment.layout.partial(id), .createNew)
             }
-            offset += Int64(bytes.count)
         }
-        guard hasher.finalize() == reader.recipe.blob else {
+        let hasher = Mutex(DigestHasher(reader.recipe.blob.algorithm))
+        for offset in stride(from: 0, to: reader.size, by: 1 << 20) {
+            if throttle.isStopped { throw CancellationError() }
+            let range = offset..<min(offset + (1 << 20), reader.size)
+            let isAwaited = rehydration.isAwaited.load(ordering: .relaxed)
+            try await (isAwaited ? environment.workers : thread).run {
+                let bytes = try reader.readHere(range, isAwaited: isAwaited)
+                hasher.withLock { $0.update(bytes) }
+                try bytes.withUnsafeBytes { raw in
+                    try storing { () throws(FileError) in
+                        try environment.files.write(raw, to: file, at: offset)
+                    }
+                }
+            }
+            rehydration.noteWritten(range.upperBound, to: file)
+        }
+        guard hasher.withLock({ $0.finalize() }) == reader.recipe.blob else {
             throw StoreError.damaged(
                 reader.recipe.blob,
                 what: "rebuilding the deduplicated blob produced data that does not match its digest")
         }
-        try storing { () throws(FileError) in try environment.files.synchronize(file) }
+        try await environment.workers.run {
+            try storing { () throws(FileError) in try environment.files.synchronize(file) }
+        }
         return file
+    }
+
+    /// Removes a corrupt blob, unless it has been removed or stored again in the meantime.
+    private func dropDamaged(_ row: BlobRow, _ what: String) async throws {
+        await blobReader.recipes.opener?.damageIsDropped()
+        guard let now = try await index.readers.read({ try $0.blob(row.digest) }), now.id == row.id,
+            now.location == .recipe
+        else { return }
+        try await blobWriter.dropDamaged(row.digest, what)
     }
 
     private func commit(_ row: BlobRow, _ id: Int64, _ file: OpenFile) async throws -> Bool {

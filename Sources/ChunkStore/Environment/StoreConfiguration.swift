@@ -17,7 +17,8 @@ public struct StoreConfiguration: Sendable {
     package var minimumFree: Int64 = 0
     /// Objects of at most this many bytes are stored in packs; larger ones get their own file.
     public var smallObjectLimit: Int
-    /// A blob that has not been read for this long is deduplicated.
+    /// An unpinned blob that has not been read for this long is deduplicated even if space is not short. The default
+    /// value turns that off.
     public var deduplicateAfter: Duration
     /// Whether originals that have no replica on another node are deduplicated too.
     public var deduplicatesSoleCopies = false
@@ -40,10 +41,16 @@ public struct StoreConfiguration: Sendable {
     /// A pack that would exceed this many bytes is sealed, and a new one is started.
     package var packSizeLimit: Int64 = 64 << 20
 
+    /// Many configurations have this value because they were copied from the example file, so it expresses no wish.
+    public static let defaultDeduplicateAfter = Duration.seconds(14 * 86400)
+
+    /// Whether blobs are deduplicated by age.
+    var deduplicatesByAge: Bool { deduplicateAfter != Self.defaultDeduplicateAfter }
+
     public init(
         directory: String, capacity: Int64 = 0, highWater: Double = 0.95, lowWater: Double = 0.85,
         reservedFree: Int64 = 1 << 30, smallObjectLimit: Int = 64 << 10,
-        deduplicateAfter: Duration = .seconds(14 * 86400), maxUnused: [AgeLimit] = [],
+        deduplicateAfter: Duration = StoreConfiguration.defaultDeduplicateAfter, maxUnused: [AgeLimit] = [],
         memory: MemoryLimits = MemoryLimits(), threads: Int = 6,
         groupCommitDelay: Duration = .milliseconds(50)
     ) {
@@ -109,17 +116,14 @@ extension StoreConfiguration {
         public var scrubRate: Int64
         /// How often maintenance looks for new, cold and expired content.
         public var interval: Duration
-        /// A deduplicated blob that is read twice within this time is rehydrated.
-        public var unfoldWindow: Duration
 
         public init(
             isEnabled: Bool = true, scrubRate: Int64 = 2 << 20,
-            interval: Duration = .seconds(60), unfoldWindow: Duration = .seconds(86400)
+            interval: Duration = .seconds(60)
         ) {
             self.isEnabled = isEnabled
             self.scrubRate = scrubRate
             self.interval = interval
-            self.unfoldWindow = unfoldWindow
         }
     }
 

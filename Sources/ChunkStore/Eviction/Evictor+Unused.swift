@@ -3,7 +3,7 @@ import Support
 /// Frees space for content that no client waits for, and that must therefore displace nothing in use.
 extension Evictor {
     /// Content that has not been requested for this many milliseconds is not in use.
-    private static let usePeriod: Int64 = 7 * 86_400_000
+    static let usePeriod: Int64 = 7 * 86_400_000
     /// The hits that show repeated use. The first pull may cause one fewer, because a neighbor reads its copy.
     private static let repeatedHits: Int64 = 2
     /// A pull usually requests its manifest twice, by tag and by digest.
@@ -15,17 +15,24 @@ extension Evictor {
 
     /// Evicts unused content until usage is at most `needed`. It continues toward `target` only with content that has
     /// not been requested within `usePeriod`, which spares the next call a search.
+    /// - Parameter time: if set, only whole files that have not been used since then are evicted.
     /// - Returns: false if there is too little such content. Nothing is then evicted.
-    func evictUnused(needing needed: Int64, toward target: Int64) async throws -> Bool {
+    func evictUnused(needing needed: Int64, toward target: Int64, since time: Int64? = nil) async throws
+        -> Bool
+    {
         let space = blobWriter.space
         let start = ContinuousClock.now
         let last = lastUnusedSearch.withLock { $0 }
         if let last, start < last.validUntil, space.used - last.bytes > needed { return false }
         // Clients' writes wait for the gate, so the search runs without it.
         await usage.flushTouches()
-        let victims = try await unusedBlobs(pins: try await pins())
+        let unused = try await unusedBlobs(since: time).filter { time == nil || $0.location == .file }
+        let known = try await pins()
+        let victims = try await index.readers.read { connection in
+            try unused.filter { try !self.isBusy($0.digest) && connection.isEvictable($0, by: known) }
+        }
         let bytes = victims.reduce(0) { $0 + $1.size }
-        lastUnusedSearch.withLock { $0 = (bytes, .now + (.now - start) * Self.searchRest) }
+        if time == nil { lastUnusedSearch.withLock { $0 = (bytes, .now + (.now - start) * Self.searchRest) } }
         guard space.used - bytes <= needed else { return false }
         return try await gate.locked {
             guard try await canDelete() else { return false }
@@ -43,27 +50,25 @@ extension Evictor {
         }
     }
 
-    /// Returns the evictable blobs that are not in use, the least recently used first. Small objects are omitted.
+    /// Returns the blobs that are not in use, the least recently used first. Small objects are omitted.
     ///
     /// Content is in use if it was requested within `usePeriod`, and either repeatedly or more recently than half of
     /// the store. A store that turns over quickly would otherwise have no unused content at all.
-    private func unusedBlobs(pins: PinnedContent) async throws -> [BlobRow] {
+    /// - Parameter time: if set, content is in use if it was requested at all since then.
+    func unusedBlobs(since time: Int64? = nil) async throws -> [BlobRow] {
         let rows = try await index.readers.read { connection in
             let keys =
                 try connection.blobsInFiles() + connection.all("SELECT blob FROM recipes") { $0.integer(0) }
             return try keys.batches(of: 1000).flatMap { try connection.blobs(ids: Array($0)) }
         }.sorted { ($0.used, $0.id) < ($1.used, $1.id) }
-        let periodStart = environment.clock.milliseconds() - Self.usePeriod
-        let recent = max(periodStart, Self.medianUse(of: rows))
+        let periodStart = time ?? environment.clock.milliseconds() - Self.usePeriod
+        let recent = time ?? max(periodStart, Self.medianUse(of: rows))
         let partsInUse = try await ImageUse(index: index, pinResolver: pinResolver).parts { manifest in
             manifest.used >= (manifest.hits >= Self.repeatedManifestHits ? periodStart : recent)
         }
-        let unused = rows.filter { row in
+        return rows.filter { row in
             row.used < (row.hits >= Self.repeatedHits ? periodStart : recent)
                 && !partsInUse.contains(row.digest)
-        }
-        return try await index.readers.read { connection in
-            try unused.filter { try !self.isBusy($0.digest) && connection.isEvictable($0, by: pins) }
         }
     }
 

@@ -35,8 +35,7 @@ final class Evictor: SpaceReclaimer {
     let usage: UsageTracker
     let pinResolver: PinResolver
     let packRewriter: PackRewriter
-    private let deduplicator: Deduplicator
-    private let chunkIndexer: ChunkIndexer
+    let selective: SelectiveDeduplicator
     let throttle: Throttle
     private let faults: InjectedFaults
     let deltas = DeltaFiles()
@@ -46,12 +45,13 @@ final class Evictor: SpaceReclaimer {
     let madeSpace = Mutex(0)
     /// The size of the content that was not in use at the last search.
     let lastUnusedSearch = Mutex<(bytes: Int64, validUntil: ContinuousClock.Instant)?>(nil)
+    let shortage = Mutex(Shortage())
     let advisor = Mutex<(any EvictionAdvisor)?>(nil)
 
     init(
         environment: StoreEnvironment, index: StoreIndex, blobReader: BlobReader, blobWriter: BlobWriter,
         ingests: IngestManager, usage: UsageTracker, pinResolver: PinResolver, packRewriter: PackRewriter,
-        deduplicator: Deduplicator, chunkIndexer: ChunkIndexer, throttle: Throttle, faults: InjectedFaults
+        selective: SelectiveDeduplicator, throttle: Throttle, faults: InjectedFaults
     ) {
         self.environment = environment
         self.index = index
@@ -61,8 +61,7 @@ final class Evictor: SpaceReclaimer {
         self.usage = usage
         self.pinResolver = pinResolver
         self.packRewriter = packRewriter
-        self.deduplicator = deduplicator
-        self.chunkIndexer = chunkIndexer
+        self.selective = selective
         self.throttle = throttle
         self.faults = faults
         state = Mutex(State(policy: EvictionPolicy()))
@@ -268,48 +267,6 @@ final class Evictor: SpaceReclaimer {
         if key > 0 { return try connection.blob(id: key).map { .blob($0) } }
         let partial = ingests.registry.withLock { $0.parked.values.first { $0.id == -key } }
         return partial.map { .partial($0.expected) }
-    }
-
-    /// Deduplicates a victim that shares most of its bytes with other blobs. The first of several similar
-    /// blobs frees little, but each later one frees almost as much as eviction would, and no content is lost.
-    private func deduplicateInstead(_ victim: BlobRow) async throws -> Bool {
-        // Do not wait for background work on a large layer, and do not let such work start between these
-        // steps.
-        try await throttle.behind.lockedIfFree { try await deduplicate(victim) } ?? false
-    }
-
-    private func deduplicate(_ victim: BlobRow) async throws -> Bool {
-        // Skip deduplication if a disk error hides how much is shared.
-        guard let shared = try? await chunkIndexer.shared(of: victim), shared * 2 >= victim.size else {
-            return false
-        }
-        let throttle = throttle
-        do {
-            // A layer takes seconds to deduplicate. Writers that need space, now or in the meantime, must not
-            // wait for it.
-            let isHurried = throttle.isHurried
-            let threshold = DeduplicationThreshold(others: 0, layers: isHurried ? .infinity : 0)
-            let outcome = try await deduplicator.deduplicate(
-                victim.digest, leastSaving: threshold,
-                pace: { _ in !throttle.isStopped && (isHurried || !throttle.isHurried) },
-                isClosing: { throttle.isStopped })
-            guard case .deduplicated(let stored) = outcome else {
-                // Do not fall back to eviction just because the store is closing.
-                if throttle.isStopped { throw CancellationError() }
-                return false
-            }
-            // If this fails, the next start corrects the entry.
-            try? await chunkIndexer.recordDeduplicated(victim.digest)
-            state.withLock { $0.policy.insert(Self.candidate(victim, size: stored)) }
-            return true
-        } catch is CancellationError where !throttle.isStopped {
-            return false
-        } catch let error as StoreError where error.isRefusedWrite {
-            return false
-        } catch StoreError.damaged(_, let what) {
-            await blobWriter.tell(victim.digest, isDamaged: what)
-            return false
-        }
     }
 
     /// - Returns: false if the blob was kept.

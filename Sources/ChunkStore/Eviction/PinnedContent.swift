@@ -61,6 +61,37 @@ final class PinResolver: Sendable {
         return PinnedContent(patterns: patterns, reached: reached, originals: environment.originals)
     }
 
+    /// Returns the blobs that pins protect, the smallest first. Originals count only if they are also pinned.
+    func pinnedBlobs() async throws -> [BlobRow] {
+        let reached = try await pinnedContent().reached
+        return try await index.readers.read { connection in
+            let named = try Self.references(matching: try connection.pinPatterns(), below: "", connection)
+            return try reached.union(named.map(\.digest)).compactMap { try connection.blob($0) }
+        }.sorted { ($0.size, $0.id) < ($1.size, $1.id) }
+    }
+
+    /// Returns the space that pinned and kept blobs take. A chunk that several of them share counts once.
+    func pinnedBytes() async throws -> Int64 {
+        let pins = try await pinnedContent()
+        return try await index.readers.read { connection in
+            let named = try Self.references(matching: pins.patterns, below: "", connection)
+            var (bytes, counted) = (Int64(0), Set<Int64>())
+            for digest in pins.reached.union(named.map(\.digest)) {
+                guard let row = try connection.blob(digest) else { continue }
+                guard row.location == .recipe, let recipe = try connection.recipe(blob: row.id) else {
+                    bytes += row.size
+                    continue
+                }
+                bytes += recipe.record.length
+                for (number, chunk) in try connection.chunks(in: recipe.runs)
+                where counted.insert(number).inserted {
+                    bytes += chunk.record.length
+                }
+            }
+            return bytes
+        }
+    }
+
     /// Returns the references whose names match after a prefix, with the rest as their names.
     private static func references(
         matching pins: [TextPattern], below prefix: String, _ connection: SQLiteConnection

@@ -1,23 +1,18 @@
 import Support
 import Synchronization
 
-/// Scans the blobs that have not been read for a long time, in batches, and deduplicates those for which it
-/// saves space.
+/// Deduplicates by age, if `StoreConfiguration.deduplicateAfter` asks for that. It scans the blobs that have not been
+/// read for that long in batches, and deduplicates the unpinned ones for which it saves space.
 final class ColdBlobScanner: Sendable {
-    private let environment: StoreEnvironment
-    private let index: StoreIndex
-    private let blobReader: BlobReader
-    private let blobWriter: BlobWriter
-    private let chunkIndexer: ChunkIndexer
-    private let deduplicator: Deduplicator
-    private let thread: BlockingPool
-    private let throttle: Throttle
+    private let selective: SelectiveDeduplicator
+    private let pinResolver: PinResolver
+    private let usage: UsageTracker
     private let state = Mutex(State())
 
     private struct State {
         /// The last cold blob processed, or nil if a new pass over the cold blobs is due.
         var lastCold: BlobRow?
-        /// Cold blobs that were open when the pass reached them. The set is bounded.
+        /// Cold blobs that were open when the pass reached them, or that came after a failure. The set is bounded.
         var postponed: Set<Digest> = []
         /// Cold blobs that were sole copies when the pass reached them. The set is bounded; the next pass finds the
         /// rest.
@@ -31,35 +26,57 @@ final class ColdBlobScanner: Sendable {
     /// may have arrived, but checking reads the whole blob.
     private static let coldWalkInterval: Int64 = 86_400_000
 
-    init(
-        environment: StoreEnvironment, index: StoreIndex, blobReader: BlobReader, blobWriter: BlobWriter,
-        chunkIndexer: ChunkIndexer, deduplicator: Deduplicator, thread: BlockingPool, throttle: Throttle
-    ) {
-        self.environment = environment
-        self.index = index
-        self.blobReader = blobReader
-        self.blobWriter = blobWriter
-        self.chunkIndexer = chunkIndexer
-        self.deduplicator = deduplicator
-        self.thread = thread
-        self.throttle = throttle
+    init(selective: SelectiveDeduplicator, pinResolver: PinResolver, usage: UsageTracker) {
+        self.selective = selective
+        self.pinResolver = pinResolver
+        self.usage = usage
     }
+
+    private var environment: StoreEnvironment { selective.environment }
+    private var index: StoreIndex { selective.index }
 
     /// Deduplicates the next batch of whole blobs that have not been read for a long time.
     func deduplicateNextBatch() async throws {
-        for row in try await nextCold() where !throttle.isStopped {
-            state.withLock { $0.lastCold = row }
-            try await deduplicateOrPostpone(row)
-        }
-        let replicated = try await takeReplicated()
+        guard environment.configuration.deduplicatesByAge else { return }
+        let cold = try await nextCold()
         // Retry postponed blobs now: the next pass starts only after a day, but most files are closed within
         // moments.
-        for digest in state.withLock({ $0.postponed }).union(replicated) where !throttle.isStopped {
-            state.withLock { _ = $0.postponed.remove(digest) }
-            guard let row = try await index.readers.read({ try $0.blob(digest) }), row.location == .file,
-                row.used < coldBefore
-            else { continue }
-            try await deduplicateOrPostpone(row)
+        let retried = try await takeReplicated().union(state.withLock { exchange(&$0.postponed, with: []) })
+            .subtracting(cold.map(\.digest))
+        let before = coldBefore
+        let rows =
+            try await cold
+            + index.readers.read { connection in
+                try retried.compactMap { try connection.blob($0) }.filter {
+                    $0.location == .file && $0.used < before
+                }
+            }
+        if rows.isEmpty { return }
+        let pinned = Set(try await pinResolver.pinnedBlobs().map(\.id))
+        // The index does not have the latest reads, such as the one that has just rehydrated a blob.
+        let recent = usage.unwrittenAccesses.blobs
+        let ready = try await skipSoleCopies(
+            rows.filter { !pinned.contains($0.id) && recent[$0.digest]?.used ?? .min < before })
+        // A blob that fails must not keep the pass from advancing.
+        state.withLock { $0.lastCold = cold.last ?? $0.lastCold }
+        var remaining = ready[...]
+        defer { postpone(remaining.dropFirst()) }
+        try await selective.indexChunks(of: ready)
+        while let row = remaining.first, !selective.throttle.isStopped {
+            if selective.blobReader.isInUse(row.digest) {
+                postpone([row])
+            } else {
+                _ = try await selective.deduplicate(row, for: .age) {
+                    $0.used < before && !pinned.contains($0.id)
+                }
+            }
+            remaining.removeFirst()
+        }
+    }
+
+    private func postpone(_ rows: ArraySlice<BlobRow>) {
+        state.withLock { state in
+            state.postponed.formUnion(rows.prefix(Self.postponedLimit - state.postponed.count).map(\.digest))
         }
     }
 
@@ -79,19 +96,13 @@ final class ColdBlobScanner: Sendable {
         return replicated
     }
 
-    private func deduplicateOrPostpone(_ row: BlobRow) async throws {
-        if try await index.readers.read({ try $0.needsOwnFile(row, self.environment) }) {
-            state.withLock { state in
-                if state.soleCopies.count < Self.soleCopyLimit { state.soleCopies.insert(row.digest) }
-            }
-            return
+    /// Remembers the sole copies among `rows`, and returns the other blobs.
+    private func skipSoleCopies(_ rows: [BlobRow]) async throws -> [BlobRow] {
+        let sole = try await index.readers.read { connection in
+            Set(try rows.filter { try connection.needsOwnFile($0, self.environment) }.map(\.digest))
         }
-        let isOpen = blobReader.isInUse(row.digest)
-        state.withLock { state in
-            state.postponed.remove(row.digest)
-            if isOpen, state.postponed.count < Self.postponedLimit { state.postponed.insert(row.digest) }
-        }
-        if !isOpen { _ = try await throttle.behind.locked { try await deduplicate(row) } }
+        state.withLock { $0.soleCopies.formUnion(sole.prefix(Self.soleCopyLimit - $0.soleCopies.count)) }
+        return rows.filter { !sole.contains($0.digest) }
     }
 
     private func nextCold() async throws -> [BlobRow] {
@@ -107,35 +118,6 @@ final class ColdBlobScanner: Sendable {
             }
         }
         return cold
-    }
-
-    /// Deduplicates a blob if that saves a sixteenth of its size, or if similar blobs will make it
-    /// worthwhile.
-    private func deduplicate(_ row: BlobRow) async throws -> DeduplicationOutcome {
-        let pace = throttle
-        let choice = DeduplicationPolicy(
-            environment: environment, index: index, blobReader: blobReader, chunkIndexer: chunkIndexer,
-            thread: thread,
-            coldBefore: coldBefore,
-            pace: { pace.spend($0) })
-        guard try await chunkIndexer.indexingOutcome(of: row.digest) == .cut,
-            let leastSaving = try await choice.leastSaving(row)
-        else { return .notWorthwhile }
-        do {
-            let outcome = try await deduplicator.deduplicate(
-                row.digest, leastSaving: leastSaving, pace: { pace.spend($0) })
-            switch outcome {
-            case .deduplicated: try await chunkIndexer.recordDeduplicated(row.digest)
-            case .refused(.irreproducible(let reason)):
-                try await chunkIndexer.record(ChunkIndexingOutcome(reason), of: row.digest)
-                blobWriter.events.send(.irreproducible(row.digest, reason))
-            default: break
-            }
-            return outcome
-        } catch StoreError.damaged(_, let what) {
-            try await blobWriter.dropDamaged(row.digest, what)
-            return .notAFile
-        }
     }
 
     /// Blobs last read before this time are cold. In milliseconds since 1970.

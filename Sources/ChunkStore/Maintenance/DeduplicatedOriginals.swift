@@ -20,17 +20,16 @@ final class DeduplicatedOriginals: Sendable {
 
     private let environment: StoreEnvironment
     private let index: StoreIndex
-    private let blobWriter: BlobWriter
-    private let rehydrator: Rehydrator
+    private let rehydrations: RehydrationQueue
     private let throttle: Throttle
     private let state = Mutex(State())
 
     init(
-        environment: StoreEnvironment, index: StoreIndex, blobWriter: BlobWriter, rehydrator: Rehydrator,
+        environment: StoreEnvironment, index: StoreIndex, rehydrations: RehydrationQueue,
         throttle: Throttle
     ) {
-        (self.environment, self.index, self.blobWriter) = (environment, index, blobWriter)
-        (self.rehydrator, self.throttle) = (rehydrator, throttle)
+        (self.environment, self.index) = (environment, index)
+        (self.rehydrations, self.throttle) = (rehydrations, throttle)
     }
 
     private var maps: ChunkMaps { ChunkMaps(layout: environment.layout, files: environment.files) }
@@ -77,25 +76,12 @@ final class DeduplicatedOriginals: Sendable {
         var bytes: Int64 = 0
         for row in rows where known[row.digest] ?? .max <= end {
             if bytes >= Self.roundBytes || throttle.isStopped { return }
-            guard try await hasRoom(for: row.size) else { continue }
-            bytes += row.size
             do {
-                _ = try await rehydrator.rehydrate(row.digest) { self.throttle.isStopped }
-            } catch StoreError.damaged(_, let what) {
-                try await blobWriter.dropDamaged(row.digest, what)
+                if try await rehydrations.rehydrate(row.digest, displacing: .nothing) { bytes += row.size }
             } catch StoreError.noSpace {
-                return
+                // A smaller blob may still fit.
+                continue
             }
-        }
-    }
-
-    private func hasRoom(for size: Int64) async throws -> Bool {
-        let marks = Watermarks(environment.configuration)
-        return try await environment.pool.run {
-            let free = try self.environment.files.freeSpace(at: self.environment.layout.root)
-            let used = self.blobWriter.space.used
-            return marks.fits(used: used, free: free, incoming: size)
-                && marks.excess(used: used, free: free, incoming: size) == 0
         }
     }
 }

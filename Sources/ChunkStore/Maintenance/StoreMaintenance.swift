@@ -12,7 +12,7 @@ final class StoreMaintenance: Sendable {
     let indexing: IndexingQueue
     let deduplicator: Deduplicator
     let coldBlobs: ColdBlobScanner
-    let rehydrator: Rehydrator
+    let rehydrations: RehydrationQueue
     let evictor: Evictor
     let pinResolver: PinResolver
     let expiry: AgeExpiry
@@ -43,11 +43,7 @@ final class StoreMaintenance: Sendable {
 
     private struct State {
         var tasks: [Task<Void, Never>] = []
-        /// A bounded queue of the hot blobs that await rehydration.
-        var hot: [Digest] = []
-        var isStopped = false
     }
-    private static let queueLimit = 4096
 
     init(
         environment: StoreEnvironment, index: StoreIndex, blobReader: BlobReader, blobWriter: BlobWriter,
@@ -91,30 +87,31 @@ final class StoreMaintenance: Sendable {
         indexing = IndexingQueue(
             environment: environment, index: index, blobWriter: blobWriter, chunkIndexer: chunkIndexer,
             deduplicator: deduplicator, throttle: indexingRateLimit)
-        coldBlobs = ColdBlobScanner(
+        let selective = SelectiveDeduplicator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkIndexer: chunkIndexer, deduplicator: deduplicator, thread: indexingPool,
             throttle: indexingRateLimit)
-        rehydrator = Rehydrator(
+        coldBlobs = ColdBlobScanner(selective: selective, pinResolver: pinResolver, usage: usage)
+        let rehydrator = Rehydrator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkReader: chunkReader, ingests: ingests, thread: indexingPool, throttle: indexingRateLimit)
-        deduplicatedOriginals = DeduplicatedOriginals(
-            environment: environment, index: index, blobWriter: blobWriter, rehydrator: rehydrator,
-            throttle: indexingRateLimit)
         quarantine = QuarantineRecovery(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkReader: chunkReader, throttle: indexingRateLimit)
         evictor = Evictor(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             ingests: ingests, usage: usage, pinResolver: pinResolver, packRewriter: packRewriter,
-            deduplicator: deduplicator, chunkIndexer: chunkIndexer, throttle: indexingRateLimit,
-            faults: faults)
+            selective: selective, throttle: indexingRateLimit, faults: faults)
+        rehydrations = RehydrationQueue(rehydrator: rehydrator, evictor: evictor)
+        deduplicatedOriginals = DeduplicatedOriginals(
+            environment: environment, index: index, rehydrations: rehydrations, throttle: indexingRateLimit)
     }
 
     /// Returns a scrubber that reads on `thread`.
-    func scrubber(on thread: BlockingPool) -> Scrubber {
+    func scrubber(on thread: BlockingPool, recompresses: Bool) -> Scrubber {
         let checker = BlobChecker(
-            environment: environment, index: index, blobReader: blobReader, chunkReader: chunkReader)
+            environment: environment, index: index, blobReader: blobReader, chunkReader: chunkReader,
+            recompresses: recompresses)
         return Scrubber(
             environment: environment, index: index, blobWriter: blobWriter, checker: checker, thread: thread)
     }
@@ -125,13 +122,13 @@ final class StoreMaintenance: Sendable {
         blobReader.recipes.set(
             RecipeService(
                 environment: environment, index: index, blobWriter: blobWriter, chunkReader: chunkReader,
-                ingests: ingests
-            ) { [weak self] in self?.enqueue(hot: $0) })
+                ingests: ingests))
         index.readers.indexRepair.set { [recovery] in try await recovery.replaceIndex(because: $0) }
         blobWriter.events.add { [weak self] event in self?.note(event) }
         guard environment.configuration.maintenance.isEnabled else { return }
         let catalog = index.catalog
         blobWriter.events.add { catalog.note($0) }
+        rehydrations.start()
         let rounds = Task { await self.rounds() }
         let news = Task { await self.indexNewBlobs() }
         let scrub = Task { await self.scrub() }
@@ -166,15 +163,13 @@ final class StoreMaintenance: Sendable {
 
     /// Stops all background work and waits for it to finish.
     func stop() async {
-        let tasks = state.withLock { state in
-            state.isStopped = true
-            return state.tasks
-        }
+        let tasks = state.withLock { $0.tasks }
         indexingRateLimit.stop()
         scrubPace.stop()
         for task in tasks { task.cancel() }
         await indexCheck.stop()
         for task in tasks { await task.value }
+        await rehydrations.stop()
         blobWriter.space.setReclaimer(nil)
         evictor.advisor.withLock { $0 = nil }
         blobReader.recipes.set(nil)
@@ -197,14 +192,6 @@ final class StoreMaintenance: Sendable {
             }
         default: break
         }
-    }
-
-    private func enqueue(hot digest: Digest) {
-        let isRunning = state.withLock { state in
-            if state.hot.count < Self.queueLimit { state.hot.append(digest) }
-            return !state.tasks.isEmpty && !state.isStopped
-        }
-        if isRunning { Task { await self.rehydrateHot() } }
     }
 
     // MARK: Rounds
@@ -236,10 +223,11 @@ final class StoreMaintenance: Sendable {
         if await expiry.areAgesDue() {
             await attempt("remove expired content") { _ = try await expiry.dropUnused() }
         }
-        await rehydrateHot()
+        await rehydrations.runRound()
         await attempt("scan deduplicated blobs") { try await deduplicatedOriginals.scanNextBatch() }
         await attempt("rehydrate sole copies") { try await deduplicatedOriginals.rehydrateSoleCopies() }
         await attempt("deduplicate") { try await coldBlobs.deduplicateNextBatch() }
+        await attempt("deduplicate") { try await evictor.deduplicateUnused() }
         await evictor.trim()
         await attempt("compact packs") { _ = try await packRewriter.rewritePacks(sealing: false) }
     }
@@ -259,19 +247,6 @@ final class StoreMaintenance: Sendable {
         }
     }
 
-    private func rehydrateHot() async {
-        let hot = state.withLock { exchange(&$0.hot, with: []) }
-        let pace = indexingRateLimit
-        for digest in hot where !pace.isStopped {
-            await attempt("rehydrate \(digest)") {
-                do { _ = try await rehydrator.rehydrate(digest) { pace.isStopped } } catch StoreError.noSpace
-                {
-                    return
-                }
-            }
-        }
-    }
-
     // MARK: Scrub
 
     /// How often the scrub saves its position. Each save syncs the index.
@@ -285,7 +260,7 @@ final class StoreMaintenance: Sendable {
             await attempt("scrub") {
                 _ = try await recovery.checkIndex(on: scrubbing, until: indexCheck)
                 let after = try await index.readers.read { try $0.scrubbedRow() }
-                let walk = scrubber(on: scrubbing)
+                let walk = scrubber(on: scrubbing, recompresses: false)
                 let saved = Atomic(monotonicNanoseconds())
                 let report = try await walk.walk(
                     after: after, pace: { pace.spend($0) },

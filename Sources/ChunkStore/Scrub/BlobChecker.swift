@@ -7,6 +7,9 @@ struct BlobChecker: Sendable {
     let index: StoreIndex
     let blobReader: BlobReader
     let chunkReader: ChunkReader
+    /// Whether a deduplicated layer is recompressed and verified against its digest. That takes hundreds of times
+    /// the CPU time of verifying its recipe and its chunks, each of which has a hash of its own.
+    var recompresses = true
 
     /// Checks blobs in order until one is corrupt or 64 KiB are read. Small blobs are batched, because a
     /// thread switch and rate limiting would cost more than the check.
@@ -132,6 +135,10 @@ struct BlobChecker: Sendable {
     ) throws -> BlobCheckResult {
         guard let reader = try chunkReader.recipeReader(for: row, with: connection) else {
             return .damaged("it has no chunk list")
+        }
+        // After an index rebuild, only the digest proves that the recipe's chunk numbers are right.
+        if !recompresses, reader.recipe.compression != nil, try connection.rebuilt() == nil {
+            return try reader.open.eachPart { pace($0.count) } ? .sound : .stopped
         }
         guard let digest = try reader.digest(pace: pace) else { return .stopped }
         return digest == row.digest

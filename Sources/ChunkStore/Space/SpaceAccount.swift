@@ -182,6 +182,16 @@ package final class SpaceAccount: Sendable {
         return state.withLock { $0.watermarks.levels(used: $0.used, free: free) }
     }
 
+    /// Returns the usage above which eviction starts. Blocks.
+    func highLevel() throws(StoreError) -> Int64 {
+        let (marks, limit) = (watermarks, try levels().limit)
+        return marks.capacity == 0 ? limit : min(limit, Int64(marks.high * Double(marks.capacity)))
+    }
+
+    /// Returns the usage above which space is short: the low watermark's share of what the capacity and the disk
+    /// allow. Blocks.
+    func shortageLevel() throws(StoreError) -> Int64 { Int64(watermarks.low * Double(try levels().limit)) }
+
     /// Whether `bytes` more fit without eviction. Reserves nothing. Blocks.
     func fits(_ bytes: Int64) throws(StoreError) -> Bool {
         let free = try freeSpace()
@@ -227,7 +237,8 @@ package final class SpaceAccount: Sendable {
         return await reclaimer?.makeSpace(to: bytes) ?? false
     }
 
-    private func tryReserve(_ bytes: Int64) throws(StoreError) -> Bool {
+    /// Like `reserve`, but returns false instead of freeing space. Blocks.
+    func tryReserve(_ bytes: Int64) throws(StoreError) -> Bool {
         let free: Int64?
         // With a guarantee, the store works close to a threshold that an outdated allowance could cross.
         if state.withLock({

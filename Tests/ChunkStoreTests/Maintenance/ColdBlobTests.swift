@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Cold blobs")
 struct ColdBlobTests {
-    @Test func deduplicatesColdBlobsAndRehydratesOnSecondRead() async throws {
+    @Test func deduplicatesColdBlobsAndRehydratesThemWhenRead() async throws {
         let directory = TestDirectory()
         let time = TestClock()
         let store = try await directory.open(clock: time.clock) {
@@ -22,12 +22,11 @@ struct ColdBlobTests {
         time.advance(.seconds(2000))
         await store.keepUp()
         #expect(try await store.location(digest) == .recipe)
-        #expect(try await store.bytes(digest) == bytes)
-        time.advance(.seconds(100_000))
-        #expect(try await store.bytes(digest) == bytes)
+        // Neither opening a blob nor the node's own read counts as use.
+        #expect(try await store.object(digest) != nil)
+        #expect(try await store.peekObject(digest)?.bytes() == bytes)
         await store.keepUp()
         #expect(try await store.location(digest) == .recipe)
-        time.advance(.seconds(100))
         #expect(try await store.bytes(digest) == bytes)
         await store.keepUp()
         #expect(try await store.location(digest) == .file)

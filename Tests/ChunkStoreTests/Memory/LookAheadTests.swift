@@ -33,7 +33,7 @@ import Testing
         let digest = try await store.publish(bytes)
         _ = try await store.deduplicate(digest)
         try await store.lookAhead([], digest)
-        #expect(try await store.object(digest)?.bytes() == bytes)
+        #expect(try await store.peekObject(digest)?.bytes() == bytes)
         await store.keepUp()
         #expect(try await store.location(digest) == .recipe)
         await store.close()

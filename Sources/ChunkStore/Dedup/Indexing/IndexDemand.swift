@@ -42,7 +42,7 @@ final class IndexDemand: Sendable {
 
     /// Whether blobs should be indexed now.
     func exists() async throws -> Bool {
-        if environment.configuration.deduplicateAfter != .seconds(14 * 86400) { return true }
+        if environment.configuration.deduplicatesByAge { return true }
         if state.withLock({ $0.hasSlowLink })() { return true }
         if try await environment.clock.milliseconds() - lastUse() < Self.memory { return true }
         let low = try await environment.pool.run { [space] in try space.levels().low }

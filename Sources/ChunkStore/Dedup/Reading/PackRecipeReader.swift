@@ -1,5 +1,6 @@
 import Deflate
 import Support
+import Synchronization
 
 /// Rebuilds ranges of a deduplicated blob from packs on demand.
 final class PackRecipeReader: RecipeReader {
@@ -10,6 +11,7 @@ final class PackRecipeReader: RecipeReader {
     let uncompressed: CollapsedSource?
     private let packed: RecompressingReader?
     private let chunkReader: ChunkReader
+    private let use = Mutex<(queue: any RehydrationStarter, joined: Rehydration?)?>(nil)
 
     var size: Int64 { recipe.size }
 
@@ -33,6 +35,22 @@ final class PackRecipeReader: RecipeReader {
         (uncompressed, packed) = (layer?.uncompressed, layer?.packed)
     }
 
+    /// Creates a reader that shares the open packs of `other`, and the runs that it is recompressing.
+    init(sharing other: PackRecipeReader) {
+        (recipe, chunkReader, open) = (other.recipe, other.chunkReader, other.open)
+        (uncompressed, packed) = (other.uncompressed, other.packed)
+    }
+
+    /// Makes the first `read` start or join the blob's rehydration. Opening alone, as for a HEAD request, starts none.
+    func rehydrateWhenRead(in queue: any RehydrationStarter) { use.withLock { $0 = (queue, nil) } }
+
+    private func joinRehydration() -> Rehydration? {
+        guard let known = use.withLock({ $0 }) else { return nil }
+        let joined = known.joined ?? known.queue.join(self)
+        use.withLock { $0?.joined = joined }
+        return joined
+    }
+
     /// Returns readers for a layer's uncompressed and compressed bytes.
     private static func layer(
         _ recipe: Recipe, _ open: SegmentSource, _ made: RecompressedRunCache
@@ -47,11 +65,18 @@ final class PackRecipeReader: RecipeReader {
     }
 
     func read(_ range: Range<Int64>) async throws -> [UInt8] {
+        let (environment, rehydration) = (chunkReader.environment, joinRehydration())
+        if let file = rehydration?.file(containing: range),
+            let bytes = try? await environment.pool.run({ try environment.files.read(range, of: file) }),
+            bytes.count == range.count
+        {
+            return bytes
+        }
         do {
             // Compression is slow and must not delay lookups.
-            let threads =
-                recipe.compression == nil ? chunkReader.environment.pool : chunkReader.environment.workers
-            return try await threads.run { try self.readHere(range, isAwaited: true) }
+            let threads = recipe.compression == nil ? environment.pool : environment.workers
+            let reader = rehydration?.reader ?? self
+            return try await threads.run { try reader.readHere(range, isAwaited: true) }
         } catch {
             // Wait for the removal, so that a retry does not find the corrupt blob.
             await chunkReader.recipes.opener?.damageIsDropped()

@@ -73,6 +73,18 @@ struct RolloutInstaller {
 
     /// Runs one attempt, and returns its result.
     mutating func run(_ plan: some RolloutPlan) async throws(CancellationError) -> Result {
+        let attempt = try await runSteps(of: plan)
+        guard Self.lacksSpace(attempt.progress), let needed = parts?.neededBytes else { return attempt }
+        // Nothing else makes the revision fit. If this fails too, the lack of space is what the operator must know.
+        guard (try? await store.deduplicatePinned(toFit: needed)) == true else { return attempt }
+        return try await runSteps(of: plan)
+    }
+
+    private static func lacksSpace(_ progress: RolloutProgress) -> Bool {
+        progress.state == .failed && progress.detail?.hasPrefix("not enough space") == true
+    }
+
+    private mutating func runSteps(of plan: some RolloutPlan) async throws(CancellationError) -> Result {
         var plan = plan
         var outcome = SitePlan.Outcome.done
         while true {
@@ -94,7 +106,7 @@ struct RolloutInstaller {
 
     /// Adds the store's default reserve to a failure for lack of space, because the disk still seems to have room.
     private func namingReserve(_ progress: RolloutProgress) -> RolloutProgress {
-        guard progress.state == .failed, let detail = progress.detail, detail.hasPrefix("not enough space"),
+        guard Self.lacksSpace(progress), let detail = progress.detail,
             let note = store.configuration.reserveNote
         else { return progress }
         var named = progress
