@@ -121,6 +121,11 @@ final class FileVerifier: Sendable {
         // The blob may have been removed and stored again in the meantime.
         let now = try await index.readers.read { try $0.blob(row.digest) }
         guard let now, now.id == row.id, now.location == .file else { return .changed }
+        // Its replacement may even have the same ID.
+        let isReplaced = try? await environment.workers.run { [environment] in
+            try environment.files.open(environment.layout.blob(row.digest), .read).modified != file.modified
+        }
+        if isReplaced == true { return .changed }
         try await blobWriter.dropDamaged(row.digest, what)
         return .damaged(what)
     }

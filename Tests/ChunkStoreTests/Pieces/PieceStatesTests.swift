@@ -133,6 +133,11 @@ import Testing
         #expect(await pending.allows(0..<100))
         #expect(await !pending.allows(1_100_000..<1_100_001))
         #expect(try await store.bytes(Self.digest) == nil)
+        // A slow reader of the corrupt file does not condemn its replacement.
+        try await Task.sleep(for: .milliseconds(20))
+        try await store.publish(Self.bytes)
+        #expect(await !pending.passes())
+        #expect(try await store.bytes(Self.digest) == Self.bytes)
         await store.close()
     }
 

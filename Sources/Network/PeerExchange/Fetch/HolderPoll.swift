@@ -8,6 +8,7 @@ struct HolderPoll {
     struct List: Equatable, Sendable {
         let supplier: NodeID?
         let known: Int
+        var acceptsStates = true
     }
 
     private let node: NodeID
@@ -97,7 +98,7 @@ struct HolderPoll {
         let request = PeerRequest.find(
             transfer.ask, knownBytes: knownBytes, knownPieces: known ?? pieceCount,
             timeout: UInt32(wait / .milliseconds(1)), wantsBytes: false,
-            wantsStates: transfer.ask.isProvableByStates)
+            wantsStates: transfer.ask.isProvableByStates && transfer.list.value.acceptsStates)
         var timeout = CallTimeout(silence: limits.answer + limits.poll, inAll: limits.behind)
         if isWhole != false { timeout.work = limits.hashing }
         if known != nil, isWhole == true, timeouts == 0 { inbox.yield(.hashing(node)) }

@@ -240,7 +240,8 @@ package final class PeerTransfer: Sendable {
             case .refused(let error): throw error
             case .tick: break
             }
-            let current = HolderPoll.List(supplier: course.list.supplier, known: course.list.known)
+            let current = HolderPoll.List(
+                supplier: course.list.supplier, known: course.list.known, acceptsStates: course.acceptsStates)
             if list.value != current { list.update { $0 = current } }
             for effect in course.drainEffects() { perform(effect) }
             if course.isDone { return }

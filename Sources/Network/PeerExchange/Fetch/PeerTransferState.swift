@@ -93,6 +93,7 @@ package struct PeerTransferState: Sendable {
     package func digest(of piece: Int) -> [UInt8]? { judge.digest(of: piece) }
     /// The peer that supplies the piece list, and the number of digests received from it.
     package var list: (supplier: NodeID?, known: Int) { (judge.supplier, judge.readCount) }
+    var acceptsStates: Bool { judge.acceptsStates }
 
     /// Returns the effects produced since the last call.
     package mutating func drainEffects() -> [Effect] {
@@ -114,7 +115,7 @@ package struct PeerTransferState: Sendable {
             switch judge.read(part, from: node) {
             case .ignored: break
             case .taken(let isNews):
-                effects.append(.share(part))
+                if judge.isListChecked { effects.append(.share(part)) }
                 // A new supplier may be slow to get to the digests that are missing.
                 if isNews || present == nil && !part.digests.isEmpty { progress = now }
                 plan.list(judge.digestCount)

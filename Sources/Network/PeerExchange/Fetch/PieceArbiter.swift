@@ -88,6 +88,16 @@ package struct PieceArbiter: Sendable {
     /// The number of digests received from the current supplier.
     package var readCount: Int { list?.digests.count ?? 0 }
 
+    /// Whether a list of states could be compared with the known digests.
+    var acceptsStates: Bool { known.first?.digest.count != PieceList.digestByteCount }
+
+    /// Whether the pieces are verified against the supplier's list, and not against an earlier one of the other kind.
+    var isListChecked: Bool {
+        let length = list?.checksums.first?.count
+        return known.allSatisfy { $0.digest.count == length }
+            && written.values.allSatisfy { $0.count == length }
+    }
+
     /// Returns an element of `PieceList.checksums`.
     package func digest(of piece: Int) -> [UInt8]? {
         known.indices.contains(piece) ? known[piece].digest : nil

@@ -85,14 +85,16 @@ package final class PieceListStore: Sendable {
         guard let size = body.metadata.size else { return nil }
         let front =
             body.isComplete ? size : body.present.first.map { $0.lowerBound == 0 ? $0.upperBound : 0 } ?? 0
-        if let other = state.withLock({ $0.others[body.transfer] }),
-            allowsStates || other.parts.first?.kind != .states
-        {
+        if let other = state.withLock({ $0.others[body.transfer] }) {
             let isCurrent = other.retired.map {
                 $0.until > clock.now && !$0.isVoid() && !body.isFed
                     && Int64(other.count) * PeerExchange.pieceLength >= front
             }
-            if isCurrent ?? true { return other.part(after: known) }
+            if isCurrent ?? true {
+                if allowsStates || other.parts.first?.kind != .states { return other.part(after: known) }
+                // This node would be blamed for signing hashes of bytes that only another node vouches for.
+                guard body.isComplete else { return nil }
+            }
         }
         let pieceCount = PieceList.pieceCount(of: size)
         guard known < pieceCount else { return nil }
