@@ -20,6 +20,13 @@ struct DeltaMessageTests {
         request = DeltaRequest(target: layers[0], bases: Array(layers[1...]), effort: .high)
     }
 
+    @Test func theReleasedNoticeOfASlowLinkKeepsItsMeaning() throws {
+        let file = URL(filePath: #filePath).appending(path: "../../Data/releases/0.7.0/slow-link/message")
+        let message = Array(try Data(contentsOf: file.standardized))
+        #expect(try PeerDeltaMessage(parsing: message) == .slowLink)
+        #expect(PeerDeltaMessage.slowLink.encoded == message)
+    }
+
     private func route(_ query: String) throws -> DeltaRoute {
         try DeltaRoute(
             Request(method: .get, target: "/v2/app/_deltas/\(request.target.digest)", query: query))

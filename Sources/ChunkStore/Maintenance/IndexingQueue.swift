@@ -133,7 +133,8 @@ final class IndexingQueue: Sendable {
             // The list includes the blobs that were published so far.
             state.withLock { ($0.published, $0.backlog) = ([], []) }
             do {
-                let rows = try await index.readers.read { try $0.blobsInFiles() }
+                // The newest blobs are the most likely to share chunks with the next download.
+                let rows = try await index.readers.read { try $0.blobsInFiles() }.sorted(by: >)
                 state.withLock { if $0.backlog != nil { $0.backlog = rows[...] } }
             } catch {
                 state.withLock { $0.backlog = nil }
