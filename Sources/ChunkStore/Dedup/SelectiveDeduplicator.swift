@@ -15,6 +15,7 @@ struct SelectiveDeduplicator: Sendable {
     func indexChunks(of rows: [BlobRow]) async throws {
         let pace = throttle
         for row in rows where !pace.isStopped {
+            try Task.checkCancellation()
             do {
                 _ = try await pace.behind.locked {
                     try await chunkIndexer.indexChunks(row.digest, pace: { pace.spend($0) })

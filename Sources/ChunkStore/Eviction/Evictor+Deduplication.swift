@@ -37,6 +37,7 @@ extension Evictor {
         {
             return
         }
+        guard try await usedAfterCompaction() > level else { return }
         await usage.flushTouches()
         let pinned = Set(try await pinResolver.pinnedBlobs().map(\.id))
         let candidates = try await deduplicable(try await unusedBlobs().filter { !pinned.contains($0.id) })
@@ -53,9 +54,10 @@ extension Evictor {
             return bytes < Self.roundBytes
         }
         try await selective.indexChunks(of: Array(batch))
-        for row in batch where !throttle.isStopped && !isBusy(row.digest) {
+        for row in batch where !throttle.isStopped {
             if try await usedAfterCompaction() <= level { return }
             shortage.withLock { $0.examined[row.digest] = now }
+            if isBusy(row.digest) { continue }
             // The first of several similar blobs saves nothing, but makes those that were skipped worthwhile.
             if let stored = try await deduplicate(row, among: digests), stored * 3 > row.size * 2 {
                 shortage.withLock { $0.examined = [:] }
@@ -74,23 +76,29 @@ extension Evictor {
             return false
         }
         let candidates = try await deduplicable(pinned).sorted { ($0.used, $0.id) < ($1.used, $1.id) }
-        shortage.withLock { $0.yielded = (blobs, environment.clock.milliseconds()) }
+        let earlier = shortage.withLock {
+            exchange(&$0.yielded, with: (blobs, environment.clock.milliseconds()))
+        }
         var fits = false
-        defer { shortage.withLock { $0.yielded = fits ? (blobs, environment.clock.milliseconds()) : nil } }
+        defer {
+            shortage.withLock { $0.yielded = fits ? (blobs, environment.clock.milliseconds()) : earlier }
+        }
         let bytes = try await throttle.hurrying { try await deduplicate(pinned: candidates, downTo: target) }
         fits = bytes <= target
         shortage.withLock { $0.insufficient = fits ? nil : (blobs, bytes) }
         return fits
     }
 
-    /// - Returns: the space that pinned content takes afterwards.
+    /// - Returns: the space that pinned content takes afterwards, or the least that it could take if that is too much.
     private func deduplicate(pinned candidates: [BlobRow], downTo target: Int64) async throws -> Int64 {
         var bytes = try await pinResolver.pinnedBytes()
         // No saving can exceed the size of the candidates.
-        guard bytes - target < candidates.reduce(0, { $0 + $1.size }) else { return bytes }
+        let least = bytes - candidates.reduce(0) { $0 + $1.size }
+        guard least < target else { return max(least, target + 1) }
         try await selective.indexChunks(of: candidates)
         let digests = Set(candidates.map(\.digest))
         for row in candidates where bytes > target && !throttle.isStopped {
+            try Task.checkCancellation()
             let deduplicate = {
                 try await self.selective.deduplicate(row, for: .space) { digests.contains($0.digest) }
             }

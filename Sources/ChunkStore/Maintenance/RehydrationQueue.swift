@@ -30,6 +30,8 @@ final class RehydrationQueue: RehydrationStarter {
         var waiting: Set<Digest> = []
         /// Blobs that stayed deduplicated since the last round. Reading them starts no further attempt.
         var refused: Set<Digest> = []
+        /// Whether a search for content that a read may displace has failed since the last round. It reads the whole index.
+        var lacksVictims = false
         /// Nil if a search is due.
         var lastPinSearch: Int64?
         /// Set while background work is running.
@@ -96,7 +98,7 @@ final class RehydrationQueue: RehydrationStarter {
     /// Rehydrates the blobs that wait for a round of maintenance.
     func runRound() async {
         let (waiting, isStarted) = state.withLock { state in
-            state.refused = []
+            (state.refused, state.lacksVictims) = ([], false)
             return (exchange(&state.waiting, with: []), state.pinTask != nil)
         }
         for digest in waiting.sorted() where !throttle.isStopped {
@@ -156,9 +158,13 @@ final class RehydrationQueue: RehydrationStarter {
                 }
             }
             if space.used > needed {
-                guard displacement != .nothing, needed >= 0,
-                    try await evictor.evictUnused(needing: needed, toward: needed, since: now - idle)
-                else { throw StoreError.noSpace }
+                let isForRead = displacement == .unusedMuchLonger
+                let isHopeless = isForRead && state.withLock { $0.lacksVictims }
+                guard displacement != .nothing, needed >= 0, !isHopeless else { throw StoreError.noSpace }
+                guard try await evictor.evictUnused(needing: needed, toward: needed, since: now - idle) else {
+                    if isForRead { state.withLock { $0.lacksVictims = true } }
+                    throw StoreError.noSpace
+                }
             }
             guard try await pool.run({ try space.tryReserve(row.size) }) else { throw StoreError.noSpace }
         }
