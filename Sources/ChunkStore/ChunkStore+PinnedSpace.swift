@@ -34,6 +34,13 @@ extension ChunkStore {
     /// The space that the content that pins protect takes.
     package func pinnedBytes() async throws -> Int64 { try await maintenance.pinResolver.pinnedBytes() }
 
+    /// The bytes by which deduplication reduces `pinnedBytes()`.
+    package func pinnedSavings() async throws -> Int64 {
+        let pinned = try await maintenance.pinResolver.pinnedBlobs()
+        guard pinned.contains(where: { $0.location == .recipe }) else { return 0 }
+        return max(0, pinned.reduce(0) { $0 + $1.size } - (try await pinnedBytes()))
+    }
+
     /// Deduplicates pinned content until `bytes` more fit beside it. This is the last resort for a release, because
     /// it makes reads of that content slow.
     /// - Returns: whether they fit.

@@ -64,10 +64,12 @@ struct RolloutStore {
     func gains(ofGivingUp groups: [[Rollout]], for incoming: Rollout) async throws -> [Int64] {
         var kept = records.records.value.values.flatMap(\.revisions)
         let before = try await storedBytes(of: kept + [incoming])
+        // A deduplicated revision frees less than its size, and must not be given up in vain.
+        let savings = try await prefetcher.store.pinnedSavings()
         var gains: [Int64] = []
         for group in groups {
             kept.removeAll { revision in group.contains { $0.name == revision.name && $0.id == revision.id } }
-            gains.append(before - (try await storedBytes(of: kept + [incoming])))
+            gains.append(max(0, before - savings - (try await storedBytes(of: kept + [incoming]))))
         }
         return gains
     }
