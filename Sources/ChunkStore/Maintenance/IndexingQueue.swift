@@ -133,8 +133,8 @@ final class IndexingQueue: Sendable {
             // The list includes the blobs that were published so far.
             state.withLock { ($0.published, $0.backlog) = ([], []) }
             do {
-                // The newest blobs are the most likely to share chunks with the next download.
-                let rows = try await index.readers.read { try $0.blobsInFiles() }.sorted(by: >)
+                // The oldest come first, because the chunk index takes its latest rows for the newest blobs.
+                let rows = try await index.readers.read { try $0.blobsInFiles() }.sorted()
                 state.withLock { if $0.backlog != nil { $0.backlog = rows[...] } }
             } catch {
                 state.withLock { $0.backlog = nil }

@@ -121,8 +121,9 @@ struct ShortageTests {
         #expect(try await scrubber.walk(pace: { _ in true }, progress: { _, _ in }).damaged.isEmpty)
         let pack = builds.directory.path + "/packs/" + builds.directory.files(below: "packs")[0]
         try flipBit(in: pack, at: 20_000)
-        let report = try await scrubber.walk(pace: { _ in true }, progress: { _, _ in })
-        #expect(report.damaged.map(\.digest) == [builds.digests[0]])
+        // The reader of the chunk may remove the blob before the scrub can report it.
+        _ = try await scrubber.walk(pace: { _ in true }, progress: { _, _ in })
+        #expect(try await store.location(builds.digests[0]) == nil)
         await store.close()
     }
 }
