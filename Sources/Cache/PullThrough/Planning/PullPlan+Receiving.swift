@@ -56,8 +56,7 @@ extension PullPlan {
         guard case .receiving(let reception) = state else { return [] }
         var ending: Reception.Ending?
         if case .server = reception.offer {
-            if busyHolders.areLeft { peers.hasUntriedHolder = true }
-            busyHolders = BusyHolders()
+            endWaitForBusyHolders()
             progress.offset = extent.end
             progress.hasServerBytes = true
             if isAbandoned(received: extent.end, now) { ending = .unwanted }
@@ -72,6 +71,12 @@ extension PullPlan {
             if let ending { reception.end(ending) }
             return []
         }
+    }
+
+    /// Bytes have arrived. Holders that were left are asked again if the servers fail.
+    private mutating func endWaitForBusyHolders() {
+        if busyHolders.areLeft { peers.hasUntriedHolder = true }
+        busyHolders = BusyHolders()
     }
 
     mutating func supplyEnded(
@@ -176,7 +181,7 @@ extension PullPlan {
         let isBusy = ending == .peersFailed(isBusy: true)
         // The peers in this zone may still be busy when those in other zones deliver nothing.
         let wereBusy = busyHolders.isBusy && peers.hasLocalZoneFailed
-        if hasGained { busyHolders = BusyHolders() }
+        if hasGained { endWaitForBusyHolders() }
         busyHolders.isBusy = isBusy || wereBusy
         let isAbandoned = ending == .unwanted || isAbandoned(received: progress.offset, now)
         if isAbandoned, !demand.isWanted(now) { return endOrPark(now) }
