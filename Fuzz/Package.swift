@@ -67,7 +67,9 @@ let package = Package(
                 "PeerExchange.swift", "Content", "Calls", "Handshake", "Statements",
                 "Session/DelayProbe.swift",
                 "Session/FrameCodec.swift",
+                "Session/FrameInbox.swift",
                 "Session/HandshakeDriver.swift",
+                "Session/SessionMessage.swift",
             ],
             swiftSettings: settings
         ),

@@ -109,8 +109,12 @@ extension WireCheck {
             sending: SealingKey([UInt8](repeating: 1, count: 32)),
             receiving: SealingKey([UInt8](repeating: 2, count: 32)))
         var buffer = ByteBuffer(bytes: bytes)
-        if let fragment = try? codec.read(&buffer, allocator: ByteBufferAllocator()) {
-            throw WireViolation("a forged frame is opened: \(fragment)")
+        var inbox = FrameInbox()
+        while var read = buffer.readSlice(length: min(7, buffer.readableBytes)), read.readableBytes > 0 {
+            while let frame = inbox.next(from: &read) {
+                guard let fragment = try? codec.open(frame) else { continue }
+                throw WireViolation("a forged frame is opened: \(fragment)")
+            }
         }
     }
 }

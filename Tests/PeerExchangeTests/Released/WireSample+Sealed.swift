@@ -27,9 +27,7 @@ extension WireSample {
         }()
         var frames = ByteBuffer()
         var codec = FrameCodec(sending: keys.send, receiving: keys.receive)
-        try codec.write(
-            ByteBuffer(bytes: PeerRequest.ping.encoded), call: 7, isReply: false, to: &frames,
-            allocator: ByteBufferAllocator())
+        try codec.write(SessionMessage(PeerRequest.ping.encoded, call: 7, isReply: false), to: &frames)
         return [
             datagram,
             WireSample(
@@ -46,9 +44,9 @@ extension WireSample {
             WireSample("frame", Array(frames.readableBytesView)) { bytes in
                 var codec = FrameCodec(sending: second.send, receiving: second.receive)
                 var buffer = ByteBuffer(bytes: bytes)
-                guard let fragment = try codec.read(&buffer, allocator: ByteBufferAllocator()) else {
-                    return false
-                }
+                var inbox = FrameInbox()
+                guard let frame = inbox.next(from: &buffer) else { return false }
+                let fragment = try codec.open(frame)
                 return fragment.call == 7 && fragment.isLast && !fragment.isReply
                     && Array(fragment.bytes.readableBytesView) == PeerRequest.ping.encoded
             },

@@ -18,8 +18,8 @@ import Testing
         let (second, first) = (
             try assembly.add(fragment(2, [22], isLast: true)), try assembly.add(fragment(1, [], isLast: true))
         )
-        #expect(second.map { Array($0.readableBytesView) } == [20, 21, 22])
-        #expect(first.map { Array($0.readableBytesView) } == [10, 11])
+        #expect(second?.bytes == [20, 21, 22])
+        #expect(first?.bytes == [10, 11])
     }
 
     @Test(arguments: [(false, 1), (true, 2)])

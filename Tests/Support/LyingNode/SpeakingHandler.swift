@@ -14,7 +14,7 @@ final class SpeakingHandler: ChannelInboundHandler {
     private var driver: HandshakeDriver
     private var codec: FrameCodec?
     private var peer: NodeID?
-    private var inbox = ByteBuffer()
+    private var inbox = FrameInbox()
     private var parts: [UInt32: [UInt8]] = [:]
 
     init(
@@ -27,10 +27,7 @@ final class SpeakingHandler: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
-        guard codec == nil else {
-            inbox.writeBuffer(&bytes)
-            return readFrames(context)
-        }
+        guard codec == nil else { return readFrames(from: &bytes, context) }
         step(driver.receive(bytes.readableBytesView), context)
     }
 
@@ -53,8 +50,8 @@ final class SpeakingHandler: ChannelInboundHandler {
         }
     }
 
-    private func readFrames(_ context: ChannelHandlerContext) {
-        while let fragment = try? codec?.read(&inbox, allocator: context.channel.allocator) {
+    private func readFrames(from read: inout ByteBuffer, _ context: ChannelHandlerContext) {
+        while let frame = inbox.next(from: &read), let fragment = try? codec?.open(frame) {
             parts[fragment.call, default: []] += fragment.bytes.readableBytesView
             guard fragment.isLast, let peer, let whole = parts.removeValue(forKey: fragment.call) else {
                 continue
@@ -85,9 +82,7 @@ final class SpeakingHandler: ChannelInboundHandler {
 
     private func sealed(_ bytes: [UInt8], _ call: UInt32, _ context: ChannelHandlerContext) -> [UInt8] {
         var buffer = context.channel.allocator.buffer(capacity: bytes.count + 1024)
-        try? codec?.write(
-            ByteBuffer(bytes: bytes), call: call, isReply: true, to: &buffer,
-            allocator: context.channel.allocator)
+        try? codec?.write(SessionMessage(bytes, call: call, isReply: true), to: &buffer)
         return Array(buffer.readableBytesView)
     }
 

@@ -29,7 +29,21 @@ struct CachedBody: LocalBody {
         if await object.comparison?.allows(range) == false {
             throw StoreError.damaged(object.digest, what: "the cached file does not match its digest")
         }
+        if let bytes = readFromPageCache(range) { return bytes }
         return try await object.read(range)
+    }
+
+    /// Saves two switches between threads for each piece. Returns nil if the read would wait for the disk.
+    private func readFromPageCache(_ range: Range<Int64>) -> [UInt8]? {
+        guard case .file(let file) = object.body, range.lowerBound >= 0, range.upperBound <= object.size
+        else {
+            return nil
+        }
+        let bytes = [UInt8](unsafeUninitializedCapacity: range.count) { buffer, count in
+            let target = UnsafeMutableRawBufferPointer(start: buffer.baseAddress, count: range.count)
+            count = PosixFileSystem().readNow(from: file, into: target, at: range.lowerBound) ?? 0
+        }
+        return bytes.count == range.count ? bytes : nil
     }
 
     func pieceStates() async throws -> PieceStates? { try await store?.pieceStates(of: object.digest) }

@@ -1,4 +1,3 @@
-internal import NIOCore
 package import Support
 
 /// A peer's response to a `PeerRequest`.
@@ -15,13 +14,15 @@ package enum PeerReply: Hashable, Sendable {
 
     /// The maximum size of a reply in bytes.
     package static let byteLimit = 2 << 20
+    /// The first byte of `ok`.
+    static let okKind: UInt8 = 0
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
         switch self {
         case .ok(let bytes):
             writer = WireWriter(capacity: bytes.count + 1)
-            writer.write(UInt8(0))
+            writer.write(Self.okKind)
             writer.write(bytes)
         case .notCached: writer.write(UInt8(1))
         case .denied(let reason):
@@ -38,29 +39,10 @@ package enum PeerReply: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Like `encoded`, with a single copy of the content.
-    var buffer: ByteBuffer {
-        guard case .ok(let bytes) = self else { return ByteBuffer(bytes: encoded) }
-        var buffer = ByteBufferAllocator().buffer(capacity: bytes.count + 1)
-        buffer.writeInteger(UInt8(0))
-        buffer.writeBytes(bytes)
-        return buffer
-    }
-
-    /// Like `init(parsing:)`, with a single copy of the content.
-    init(_ message: ByteBuffer) throws(WireError) {
-        var rest = message
-        guard rest.readInteger(as: UInt8.self) == 0 else {
-            try self.init(parsing: Array(buffer: message))
-            return
-        }
-        self = .ok(Array(buffer: rest))
-    }
-
     package init(parsing bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         switch try reader.read(UInt8.self) {
-        case 0: self = .ok(Array(reader.rest))
+        case Self.okKind: self = .ok(Array(reader.rest))
         case 1: self = .notCached
         case 2: self = .denied(try reader.readText(limit: 2000))
         case 3: self = .busy(try reader.read())

@@ -27,6 +27,8 @@ package struct DelayProbe: Equatable, Sendable {
         return message
     }
 
+    var message: SessionMessage { SessionMessage(Array(buffer: encoded), call: Self.call, isReply: true) }
+
     /// Returns the delays of an answer that arrives at `now`, in seconds on the clock of the listening side.
     package func reading(now: Double) -> OneWayDelay.Reading? {
         received.map {

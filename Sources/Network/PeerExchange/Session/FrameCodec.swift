@@ -27,47 +27,36 @@ package struct FrameCodec: Sendable {
         (self.sending, self.receiving) = (sending, receiving)
     }
 
-    /// Writes all frames of a message.
+    /// Writes the frames for a range of a message's bytes, or for all of them.
     package mutating func write(
-        _ message: ByteBuffer, call: UInt32, isReply: Bool, to buffer: inout ByteBuffer,
-        allocator: ByteBufferAllocator
+        _ message: SessionMessage, part: Range<Int>? = nil, to buffer: inout ByteBuffer
     ) throws(Failure) {
-        var rest = message
-        let frames = max(1, (message.readableBytes + Self.fragmentLimit - 1) / Self.fragmentLimit)
+        let part = part ?? 0..<message.count
+        let frames = max(1, (part.count + Self.fragmentLimit - 1) / Self.fragmentLimit)
         buffer.reserveCapacity(
-            minimumWritableBytes: message.readableBytes + frames
-                * (2 + Self.headByteCount + SealingKey.overhead))
+            minimumWritableBytes: part.count + frames * (2 + Self.headByteCount + SealingKey.overhead))
+        var plaintext = ByteBuffer()
+        plaintext.reserveCapacity(Self.headByteCount + min(part.count, Self.fragmentLimit))
+        var start = part.lowerBound
         repeat {
-            let part = rest.readSlice(length: min(rest.readableBytes, Self.fragmentLimit)) ?? ByteBuffer()
-            let fragment = Fragment(
-                call: call, isLast: rest.readableBytes == 0, isReply: isReply, bytes: part)
-            try write(fragment, to: &buffer, allocator: allocator)
-        } while rest.readableBytes > 0
+            guard sending.counter < SealingKey.messageLimit else { throw .tooMany }
+            let end = min(part.upperBound, start + Self.fragmentLimit)
+            plaintext.clear()
+            plaintext.writeInteger(message.call, endianness: .little)
+            plaintext.writeInteger(UInt8((end == message.count ? 1 : 0) | (message.isReply ? 2 : 0)))
+            message.write(start..<end, to: &plaintext)
+            buffer.writeInteger(UInt16(plaintext.readableBytes + SealingKey.overhead), endianness: .little)
+            sending.seal(plaintext, to: &buffer)
+            start = end
+        } while start < part.upperBound
     }
 
-    /// Writes one frame. The fragment must not exceed `fragmentLimit`.
-    mutating func write(_ fragment: Fragment, to buffer: inout ByteBuffer, allocator: ByteBufferAllocator)
-        throws(Failure)
-    {
-        guard sending.counter < SealingKey.messageLimit else { throw .tooMany }
-        var plaintext = allocator.buffer(capacity: fragment.bytes.readableBytes + Self.headByteCount)
-        plaintext.writeInteger(fragment.call, endianness: .little)
-        plaintext.writeInteger(UInt8((fragment.isLast ? 1 : 0) | (fragment.isReply ? 2 : 0)))
-        plaintext.writeImmutableBuffer(fragment.bytes)
-        buffer.writeInteger(UInt16(plaintext.readableBytes + SealingKey.overhead), endianness: .little)
-        sending.seal(plaintext, to: &buffer)
-    }
-
-    /// Reads the next fragment from `buffer`. Returns nil if it is not complete yet.
-    package mutating func read(
-        _ buffer: inout ByteBuffer, allocator: ByteBufferAllocator
-    ) throws(Failure) -> Fragment? {
-        guard let count = buffer.getInteger(at: buffer.readerIndex, endianness: .little, as: UInt16.self),
-            let sealed = buffer.getSlice(at: buffer.readerIndex + 2, length: Int(count))
-        else { return nil }
-        buffer.moveReaderIndex(forwardBy: 2 + Int(count))
+    /// Decrypts a frame from `FrameInbox`.
+    package mutating func open(_ sealed: ByteBuffer) throws(Failure) -> Fragment {
         guard receiving.counter < SealingKey.messageLimit else { throw .tooMany }
-        guard var plaintext = receiving.open(sealed, allocator: allocator) else { throw .unauthentic }
+        guard var plaintext = receiving.open(sealed, allocator: ByteBufferAllocator()) else {
+            throw .unauthentic
+        }
         guard let call = plaintext.readInteger(endianness: .little, as: UInt32.self),
             let flags = plaintext.readInteger(as: UInt8.self)
         else { throw .malformed }

@@ -1,4 +1,4 @@
-package import NIOCore
+internal import NIOCore
 
 /// Reassembles interleaved messages from their fragments in bounded memory.
 package struct MessageAssembly: Sendable {
@@ -8,28 +8,33 @@ package struct MessageAssembly: Sendable {
     private static let messageLimit = 256
     private static let byteLimit = 32 << 20
 
-    private var messages: [UInt32: ByteBuffer] = [:]
+    private var messages: [UInt32: SessionMessage] = [:]
     private var byteCount = 0
 
     package init() {}
 
+    /// - Parameter expected: the size of the content that was requested, if it is known.
     /// - Returns: the message, once its last fragment has arrived.
     /// - Throws: if one message, or all of them together, exceed the limit. The connection must then be
     ///   closed.
-    package mutating func add(_ fragment: FrameCodec.Fragment) throws(TooLarge) -> ByteBuffer? {
-        var bytes = fragment.bytes
-        byteCount += bytes.readableBytes
-        if messages[fragment.call] == nil {
-            messages[fragment.call] = bytes
-        } else {
-            messages[fragment.call]?.writeBuffer(&bytes)
-        }
-        let limit = fragment.isReply ? PeerReply.byteLimit : PeerRequest.byteLimit
-        guard messages[fragment.call]?.readableBytes ?? 0 <= limit, byteCount <= Self.byteLimit,
-            messages.count <= Self.messageLimit
+    package mutating func add(_ fragment: FrameCodec.Fragment, expected: Int = 0) throws(TooLarge)
+        -> SessionMessage?
+    {
+        var message =
+            messages.removeValue(forKey: fragment.call)
+            ?? SessionMessage(call: fragment.call, isReply: fragment.isReply)
+        let limit = message.isReply ? PeerReply.byteLimit : PeerRequest.byteLimit
+        byteCount += fragment.bytes.readableBytes
+        guard message.count + fragment.bytes.readableBytes <= limit, byteCount <= Self.byteLimit,
+            messages.count < Self.messageLimit
         else { throw TooLarge() }
-        guard fragment.isLast, let whole = messages.removeValue(forKey: fragment.call) else { return nil }
-        byteCount -= whole.readableBytes
-        return whole
+        if message.count == 0, !fragment.isLast { message.reserveContent(min(expected, limit)) }
+        message.append(fragment.bytes)
+        guard fragment.isLast else {
+            messages[fragment.call] = message
+            return nil
+        }
+        byteCount -= message.count
+        return message
     }
 }

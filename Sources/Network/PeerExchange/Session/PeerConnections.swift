@@ -259,6 +259,11 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
                 .connectTimeout(.seconds(2))
                 .channelOption(.tcpOption(.tcp_nodelay), value: 1)
                 .channelOption(.tcpOption(.userTimeout), value: SessionLimits.userTimeout)
+                // Large reads save system calls, and fewer frames span two of them.
+                .channelOption(
+                    .recvAllocator,
+                    value: AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 2048, maximum: 256 << 10)
+                )
                 .connect(to: address) { channel in
                     // A peer can reject this node and close the channel before this task resumes.
                     channel.eventLoop.makeCompletedFuture {

@@ -9,6 +9,8 @@ struct PendingCall {
     /// In the session's running time.
     let begun: GossipTime
     let timeout: CallTimeout
+    /// The size of the requested content, or 0 if it is unknown.
+    let expected: Int
 }
 
 /// A handle for canceling a call.

@@ -13,37 +13,40 @@ final class SessionHandler: ChannelInboundHandler {
         case listener(serve: @Sendable (PeerRequest, PeerIdentity) async -> PeerReply)
     }
 
-    private let role: Role
-    private let identity: SessionIdentity
-    private let limits: SessionLimits
-    private let counters: ExchangeCounters
-    private var driver: HandshakeDriver
-    private var codec: FrameCodec?
-    private var peer: PeerIdentity?
-    private var context: ChannelHandlerContext?
-    private var inbox = ByteBuffer()
+    let role: Role
+    let identity: SessionIdentity
+    let limits: SessionLimits
+    let counters: ExchangeCounters
+    var driver: HandshakeDriver
+    var codec: FrameCodec?
+    var peer: PeerIdentity?
+    var context: ChannelHandlerContext?
+    private var inbox = FrameInbox()
     private var assembly = MessageAssembly()
-    private var calls: [UInt32: PendingCall] = [:]
+    var calls: [UInt32: PendingCall] = [:]
     /// The size in bytes from which a fragment counts as large, so that other replies may be queued behind
     /// it.
     private static let largeFragmentSize = 4096
-    private var times = CallTimes()
-    private var time = RunningTime()
+    /// The bytes of a message that are encrypted for one write. With their frames, they fill a buffer of 256 KiB, which
+    /// is still in the processor's cache when the kernel copies it.
+    private static let batchSize = 7 * FrameCodec.fragmentLimit
+    var times = CallTimes()
+    var time = RunningTime()
     /// Checks the timeouts of all calls.
-    private var callTimer: Scheduled<Void>?
+    var callTimer: Scheduled<Void>?
     private var answering = 0
-    private var handshakeBytes = 0
+    var handshakeBytes = 0
     /// Sends the replies if they leave the zone.
-    private var sender: YieldingSender?
-    private var nextCall: UInt32 = 1
+    var sender: YieldingSender?
+    var nextCall: UInt32 = 1
     /// The time since which the peer has sent nothing although a call is outstanding.
-    private var silentSince: GossipTime?
-    private var handshakeTimer: Scheduled<Void>?
+    var silentSince: GossipTime?
+    var handshakeTimer: Scheduled<Void>?
     private var idleTimer: Scheduled<Void>?
-    private var idleTimeout: Duration
-    private var failure: PeerFailure?
+    var idleTimeout: Duration
+    var failure: PeerFailure?
     /// The dialing member's record, until its first frame proves that the handshake was not a replay.
-    private var unproven: MemberRecord?
+    var unproven: MemberRecord?
     /// Fulfilled with the peer's record once both sides are authenticated.
     let ready: EventLoopPromise<MemberRecord>
 
@@ -77,35 +80,14 @@ final class SessionHandler: ChannelInboundHandler {
         if let node { begin(with: node) } else { write(driver.askForName()) }
     }
 
-    /// Sets the timeout for the peer's next handshake step.
-    private func expectNext(in time: Duration) {
-        guard let context else { return }
-        handshakeTimer?.cancel()
-        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        let due = NIODeadline.now() + TimeAmount(time)
-        handshakeTimer = context.eventLoop.scheduleTask(deadline: due) {
-            let wasPaused = NIODeadline.now() - due > TimeAmount(RunningTime.tolerance)
-            if wasPaused { bound.value.expectNext(in: time) } else { bound.value.fail(.timedOut) }
-        }
-    }
-
-    private func begin(with node: NodeID) {
-        do throws(NoiseError) {
-            write(try driver.begin(with: node, certifiedRecord: identity.certifiedRecord()))
-        } catch {
-            fail(.unreachable("invalid public key"))
-        }
-    }
-
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
         guard codec == nil else {
             if crossesZones { counters.receivedFromOtherZone(bytes.readableBytes) }
-            inbox.writeBuffer(&bytes)
-            readFrames(context)
+            readFrames(from: &bytes)
             // The beginning of a large frame also counts as progress on a reply.
             let now = readTime()
-            times.noteReceived(isLarge: inbox.readableBytes >= Self.largeFragmentSize, now: now)
+            times.noteReceived(isLarge: inbox.begunCount >= Self.largeFragmentSize, now: now)
             silentSince = calls.isEmpty ? nil : now
             return
         }
@@ -119,128 +101,14 @@ final class SessionHandler: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { fail(.closed("\(error)")) }
 
-    // MARK: membership sync
-
-    private func follow(_ step: HandshakeDriver.Step) {
-        switch step {
-        case .needsMore: break
-        case .send(let bytes):
-            expectNext(in: limits.greetingTimeout)
-            write(bytes)
-            follow(driver.receive([]))
-        case .introduced(let node): begin(with: node)
-        case .failed(let reason):
-            if case .listener = role { counters.firstMessageDropped() }
-            fail(.refused(reason))
-        case .admit(let certifiedRecord):
-            expectNext(in: limits.handshakeTimeout)
-            decide(certifiedRecord)
-        case .welcomed(.refused(_, let reason), _): fail(.refused("the peer rejected this node: \(reason)"))
-        case .welcomed(.rotated(let step), _):
-            identity.rotate(step)
-            fail(.refused("the peer has newer cluster keys"))
-        case .welcomed(.certifiedRecord(let certifiedRecord), let codec): welcomed(certifiedRecord, codec)
-        }
-    }
-
-    /// Checks whether a node is a member, and passes the result to `then` on the event loop.
-    private func admit(
-        _ certifiedRecord: CertifiedMemberRecord,
-        _ then: @escaping (SessionHandler, Result<Trust.Admission, TrustError>) -> Void
-    ) {
-        guard let context else { return }
-        let bound = NIOLoopBound((self, then), eventLoop: context.eventLoop)
-        let loop = context.eventLoop
-        let admit = identity.admit
-        Task {
-            let result = await admit(certifiedRecord)
-            loop.execute { bound.value.1(bound.value.0, result) }
-        }
-    }
-
-    private func decide(_ certifiedRecord: CertifiedMemberRecord) {
-        // The secret that is handed over must be no newer than the roots by which the peer was admitted.
-        let keyring = identity.credentials.keyring.value
-        admit(certifiedRecord) { handler, result in handler.decided(certifiedRecord, result, keyring) }
-    }
-
-    private func decided(
-        _ certifiedRecord: CertifiedMemberRecord, _ result: Result<Trust.Admission, TrustError>,
-        _ keyring: ClusterKeyring
-    ) {
-        do throws(NoiseError) {
-            switch result {
-            case .success where driver.generation < keyring.generation:
-                // Without the rotation's members, a certificate from a stolen earlier root would pass.
-                if keyring.roots?.lacksMembers == false {
-                    write(try driver.finish(.rotated(keyring.step(to: driver.generation + 1))).bytes)
-                }
-                fail(.refused("\(certifiedRecord.record.node) has earlier cluster keys"))
-            case .success(let admission):
-                let (bytes, codec) = try driver.finish(.certifiedRecord(identity.certifiedRecord()))
-                write(bytes)
-                begin(codec, certifiedRecord, admission)
-            case .failure(let refusal):
-                counters.handshakeRefused()
-                let (bytes, _) = try driver.finish(.refused(code: refusal.code, "\(refusal)"))
-                write(bytes)
-                fail(.refused("\(certifiedRecord.record.node): \(refusal)"))
-            }
-        } catch { fail(.closed("handshake failed")) }
-    }
-
-    private func welcomed(_ certifiedRecord: CertifiedMemberRecord, _ codec: FrameCodec) {
-        admit(certifiedRecord) { handler, result in
-            switch result {
-            case .success(let admission): handler.begin(codec, certifiedRecord, admission)
-            case .failure(let refusal):
-                handler.fail(.refused("this node rejected \(certifiedRecord.record.node): \(refusal)"))
-            }
-        }
-    }
-
-    private func begin(
-        _ codec: FrameCodec, _ certifiedRecord: CertifiedMemberRecord, _ admission: Trust.Admission
-    ) {
-        guard let context, failure == nil else { return }
-        self.codec = codec
-        peer = PeerIdentity(id: certifiedRecord.record.node, zone: admission.zone, roles: admission.roles)
-        if case .dialler = role { met(certifiedRecord.record) } else { unproven = certifiedRecord.record }
-        // Loopback has no link to share.
-        let address = context.remoteAddress?.ipAddress ?? ""
-        let isLocal = address == context.localAddress?.ipAddress || address.hasPrefix("127.")
-        if case .listener = role, crossesZones, !isLocal {
-            sender = YieldingSender(channel: context.channel, written: handshakeBytes) { [weak self] in
-                self?.seal($0, to: &$1) ?? false
-            }
-        }
-        readFrames(context)
-    }
-
-    private func met(_ record: MemberRecord) {
-        unproven = nil
-        handshakeTimer?.cancel()
-        ready.succeed(record)
-        touch()
-    }
-
     // MARK: frames
 
-    private var crossesZones: Bool { peer.map { $0.zone != identity.credentials.zone } ?? false }
+    var crossesZones: Bool { peer.map { $0.zone != identity.credentials.zone } ?? false }
 
-    private func readFrames(_ context: ChannelHandlerContext) {
-        guard var codec else { return }
-        defer {
-            self.codec = codec
-            inbox.discardReadBytes()
-        }
+    private func readFrames(from read: inout ByteBuffer) {
         do throws(FrameCodec.Failure) {
-            while let fragment = try codec.read(&inbox, allocator: context.channel.allocator) {
-                self.codec = codec
+            while failure == nil, let frame = inbox.next(from: &read), let fragment = try codec?.open(frame) {
                 receive(fragment)
-                // Replies may have been written in the meantime.
-                if let current = self.codec { codec = current }
-                if failure != nil { return }
             }
         } catch {
             fail(.malformed("an encrypted frame from the peer failed authentication"))
@@ -255,46 +123,43 @@ final class SessionHandler: ChannelInboundHandler {
             times.noteReceived(isLarge: true, now: readTime())
         }
         do throws(MessageAssembly.TooLarge) {
-            guard let whole = try assembly.add(fragment) else { return }
-            guard fragment.isReply else { return answerCall(fragment.call, whole) }
-            if fragment.call == DelayProbe.call {
-                receiveProbe(whole)
-            } else {
-                finishCall(fragment.call, whole)
-            }
+            let expected = calls[fragment.call]?.expected ?? 0
+            guard let whole = try assembly.add(fragment, expected: expected) else { return }
+            guard whole.isReply else { return answerCall(whole.call, whole.bytes) }
+            if whole.call == DelayProbe.call { receiveProbe(whole) } else { finishCall(whole) }
         } catch {
             fail(.malformed("message too large"))
         }
     }
 
-    private func receiveProbe(_ bytes: ByteBuffer) {
-        guard var probe = DelayProbe(parsing: bytes) else { return }
+    private func receiveProbe(_ message: SessionMessage) {
+        guard var probe = DelayProbe(parsing: ByteBuffer(bytes: message.bytes)) else { return }
         if case .listener = role {
             sender?.record(probe)
         } else if context?.channel.isWritable == true {
             probe.received = NIODeadline.now().uptimeNanoseconds / 1000
-            send(probe.encoded, call: DelayProbe.call, isReply: true)
+            send(probe.message)
         }
     }
 
-    private func finishCall(_ call: UInt32, _ bytes: ByteBuffer) {
+    private func finishCall(_ message: SessionMessage) {
         // Discard the reply to an abandoned call.
-        guard let waiting = calls.removeValue(forKey: call) else { return }
+        guard let waiting = calls.removeValue(forKey: message.call) else { return }
         do throws(WireError) {
-            waiting.promise.succeed(try PeerReply(bytes))
+            waiting.promise.succeed(try message.reply())
         } catch {
             waiting.promise.fail(PeerFailure.malformed("\(error)"))
         }
     }
 
-    private func answerCall(_ call: UInt32, _ bytes: ByteBuffer) {
+    private func answerCall(_ call: UInt32, _ bytes: [UInt8]) {
         guard case .listener(let serve) = role, let peer, let context else {
             return fail(.malformed("unexpected request on an outgoing connection"))
         }
         guard answering < limits.callsAtOnce else { return reply(.busy(100), to: call) }
         let request: PeerRequest
         do throws(WireError) {
-            guard let known = try PeerRequest.decode(Array(bytes.readableBytesView)) else {
+            guard let known = try PeerRequest.decode(bytes) else {
                 return reply(.unsupported, to: call)
             }
             request = known
@@ -329,49 +194,41 @@ final class SessionHandler: ChannelInboundHandler {
     private func reply(
         _ reply: PeerReply, to call: UInt32, isUrgent: Bool = false, _ written: EventLoopPromise<Void>? = nil
     ) {
-        guard let sender, failure == nil else {
-            return send(reply.buffer, call: call, isReply: true, written)
-        }
+        let message = SessionMessage(reply, call: call)
+        guard let sender, failure == nil else { return send(message, written) }
         touch()
-        sender.send(reply.buffer, call: call, isUrgent: isUrgent, written: written)
+        sender.send(message, isUrgent: isUrgent, written: written)
     }
 
-    private func seal(_ fragment: FrameCodec.Fragment, to buffer: inout ByteBuffer) -> Bool {
+    func seal(_ message: SessionMessage, part: Range<Int>, to buffer: inout ByteBuffer) -> Bool {
         guard let context, failure == nil else { return false }
         let before = buffer.readableBytes
         do throws(FrameCodec.Failure) {
-            try codec?.write(fragment, to: &buffer, allocator: context.channel.allocator)
+            try codec?.write(message, part: part, to: &buffer)
         } catch {
-            // The sender is in the middle of a write, so it must not be closed from here.
+            // The caller is in the middle of a write, so the session must not be closed from here.
             context.eventLoop.assumeIsolated().execute {
                 self.fail(.closed("the peer connection reached the message limit of its key"))
             }
             return false
         }
-        counters.sentToOtherZone(buffer.readableBytes - before)
+        if crossesZones { counters.sentToOtherZone(buffer.readableBytes - before) }
         return true
     }
 
-    private func send(
-        _ message: ByteBuffer, call: UInt32, isReply: Bool, _ written: EventLoopPromise<Void>? = nil
-    ) {
-        guard var codec, let context, failure == nil else {
-            written?.fail(failure ?? .closed("session ended"))
-            return
-        }
-        var buffer = ByteBuffer()
-        do throws(FrameCodec.Failure) {
-            try codec.write(
-                message, call: call, isReply: isReply, to: &buffer,
-                allocator: context.channel.allocator)
-        } catch {
-            written?.fail(PeerFailure.closed("the peer connection reached the message limit of its key"))
-            return fail(.closed("the peer connection reached the message limit of its key"))
-        }
-        self.codec = codec
+    func send(_ message: SessionMessage, _ written: EventLoopPromise<Void>? = nil) {
         touch()
-        if crossesZones { counters.sentToOtherZone(buffer.readableBytes) }
-        context.writeAndFlush(NIOAny(buffer), promise: written)
+        var start = 0
+        repeat {
+            let part = start..<min(message.count, start + Self.batchSize)
+            var buffer = ByteBuffer()
+            guard codec != nil, let context, seal(message, part: part, to: &buffer) else {
+                written?.fail(failure ?? .closed("session ended"))
+                return
+            }
+            start = part.upperBound
+            context.writeAndFlush(NIOAny(buffer), promise: start == message.count ? written : nil)
+        } while start < message.count
     }
 
     /// Applies backpressure by not reading from a peer that does not read its replies. The dialing side keeps
@@ -383,85 +240,6 @@ final class SessionHandler: ChannelInboundHandler {
         context.fireChannelWritabilityChanged()
     }
 
-    private func write(_ bytes: [UInt8]) {
-        handshakeBytes += bytes.count
-        context?.writeAndFlush(NIOAny(ByteBuffer(bytes: bytes)), promise: nil)
-    }
-
-    // MARK: calls
-
-    /// Sends a call. Must run on the event loop. The promise fails if the session ends first.
-    func call(
-        _ request: PeerRequest, within timeout: CallTimeout, ticket: CallHandle,
-        _ promise: EventLoopPromise<PeerReply>
-    ) {
-        guard !ticket.isCancelled else { return promise.fail(PeerFailure.closed("the request was canceled")) }
-        guard failure == nil, codec != nil else {
-            return promise.fail(failure ?? .closed("handshake incomplete"))
-        }
-        let call = takeCallNumber()
-        let now = readTime()
-        calls[call] = PendingCall(ticket: ticket, promise: promise, begun: now, timeout: timeout)
-        silentSince = silentSince ?? now
-        scheduleCheck(times.nextCheck(timeout, begun: now), now: now)
-        keepIfTunnel(request)
-        send(ByteBuffer(bytes: request.encoded), call: call, isReply: false)
-    }
-
-    private func keepIfTunnel(_ request: PeerRequest) {
-        guard case .exchange(let bytes) = request, DatagramBatch.isBatch(bytes) else { return }
-        idleTimeout = SessionLimits.tunnelIdleTimeout
-    }
-
-    private func takeCallNumber() -> UInt32 {
-        defer { nextCall = nextCall == .max ? 1 : nextCall + 1 }
-        return nextCall
-    }
-
-    private func readTime() -> GossipTime {
-        time.now(at: GossipTime(nanoseconds: NIODeadline.now().uptimeNanoseconds))
-    }
-
-    private func scheduleCheck(_ deadline: GossipTime, now: GossipTime) {
-        guard let context, let due = time.schedule(deadline, now: now) else { return }
-        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        callTimer?.cancel()
-        callTimer = context.eventLoop.scheduleTask(deadline: .uptimeNanoseconds(due.nanoseconds)) {
-            bound.value.checkTimeouts()
-        }
-    }
-
-    /// A reply may be queued behind others on a slow link, so a call fails only if nothing at all has arrived or its
-    /// total timeout has passed. A late reply is discarded.
-    private func checkTimeouts() {
-        let now = readTime()
-        for (call, waiting) in calls where times.deadline(waiting.timeout, begun: waiting.begun) <= now {
-            // The factor allows for the session's silence starting slightly after the call's when data arrives.
-            // Close the connection: once the link recovered, it would deliver replies that had been requested
-            // again in the meantime.
-            if let silentSince, now - silentSince >= limits.silenceTimeout * 0.9 { return fail(.timedOut) }
-            calls.removeValue(forKey: call)?.promise.fail(PeerFailure.timedOut)
-        }
-        let pingTime = calls.values.compactMap { times.pingTime($0.timeout, begun: $0.begun) }.min()
-        if let pingTime, pingTime <= now {
-            times.notePing()
-            // Only the arrival of the reply matters, so no call waits for it.
-            send(ByteBuffer(bytes: PeerRequest.ping.encoded), call: takeCallNumber(), isReply: false)
-        }
-        let next = calls.values.map { times.nextCheck($0.timeout, begun: $0.begun) }.min()
-        if let next { scheduleCheck(next, now: now) }
-    }
-
-    /// Abandons a call; its reply is discarded when it arrives.
-    func giveUp(_ ticket: CallHandle) {
-        guard let call = calls.first(where: { $0.value.ticket === ticket })?.key,
-            let waiting = calls.removeValue(forKey: call)
-        else { return }
-        waiting.promise.fail(PeerFailure.closed("the request was canceled"))
-    }
-
-    var load: Int { calls.count }
-
     // MARK: the end
 
     /// Closes the session soon after its current calls finish. It must receive no new calls.
@@ -470,7 +248,7 @@ final class SessionHandler: ChannelInboundHandler {
         touch()
     }
 
-    private func touch() {
+    func touch() {
         guard let context else { return }
         idleTimer?.cancel()
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)

@@ -5,12 +5,12 @@ internal import NIOCore
 /// `BackgroundWindow` allows. Large replies wait here instead of in the router, and short ones overtake them. All its
 /// methods run on the connection's event loop.
 final class YieldingSender {
-    /// Appends an encrypted frame to a buffer. Returns false if the connection has failed.
-    typealias Seal = (FrameCodec.Fragment, inout ByteBuffer) -> Bool
+    /// Appends the frame for a part of a message to a buffer. Returns false if the connection has failed.
+    typealias Seal = (SessionMessage, Range<Int>, inout ByteBuffer) -> Bool
 
     private struct Reply {
-        let call: UInt32
-        var rest: ByteBuffer
+        let message: SessionMessage
+        var sealedCount = 0
         let isUrgent: Bool
         let written: EventLoopPromise<Void>?
     }
@@ -45,9 +45,9 @@ final class YieldingSender {
     private var now: Double { Double(NIODeadline.now().uptimeNanoseconds) / 1e9 }
 
     /// - Parameter isUrgent: Whether the reply goes before those that are not, whatever its size.
-    func send(_ message: ByteBuffer, call: UInt32, isUrgent: Bool, written: EventLoopPromise<Void>?) {
-        guard message.readableBytes > Self.smallestFragment else {
-            guard seal(.init(call: call, isLast: true, isReply: true, bytes: message), &frames) else {
+    func send(_ message: SessionMessage, isUrgent: Bool, written: EventLoopPromise<Void>?) {
+        guard message.count > Self.smallestFragment else {
+            guard seal(message, 0..<message.count, &frames) else {
                 written?.fail(PeerFailure.closed("session ended"))
                 return
             }
@@ -59,7 +59,7 @@ final class YieldingSender {
         }
         let place = isUrgent ? replies.firstIndex { !$0.isUrgent } : nil
         replies.insert(
-            Reply(call: call, rest: message, isUrgent: isUrgent, written: written), at: place ?? replies.count
+            Reply(message: message, isUrgent: isUrgent, written: written), at: place ?? replies.count
         )
         proceed()
     }
@@ -134,18 +134,21 @@ final class YieldingSender {
         guard age >= 0.5 || age >= 0.05 && written - lastProbe.written >= 16384 else { return }
         (firstProbe, lastProbe) = (firstProbe ?? now, (now, written))
         let probe = DelayProbe(sent: UInt64(now * 1e6))
-        _ = seal(.init(call: DelayProbe.call, isLast: true, isReply: true, bytes: probe.encoded), &frames)
+        _ = seal(probe.message, 0..<probe.message.count, &frames)
     }
 
     /// Encrypts the next part of the first reply.
     private func sealFragment(atMost limit: Int) {
         guard !replies.isEmpty else { return }
         var reply = replies.removeFirst()
-        let count = min(limit, FrameCodec.fragmentLimit, reply.rest.readableBytes)
-        let bytes = reply.rest.readSlice(length: count) ?? ByteBuffer()
-        let isLast = reply.rest.readableBytes == 0
-        if isLast { framesWritten = reply.written } else { replies.insert(reply, at: 0) }
-        guard seal(.init(call: reply.call, isLast: isLast, isReply: true, bytes: bytes), &frames) else {
+        let start = reply.sealedCount
+        reply.sealedCount += min(limit, FrameCodec.fragmentLimit, reply.message.count - start)
+        if reply.sealedCount == reply.message.count {
+            framesWritten = reply.written
+        } else {
+            replies.insert(reply, at: 0)
+        }
+        guard seal(reply.message, start..<reply.sealedCount, &frames) else {
             return close(.closed("session ended"))
         }
     }
