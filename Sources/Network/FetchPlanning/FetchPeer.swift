@@ -123,7 +123,8 @@ struct FetchPeer: Sendable {
             // Requests may be slower than pings, and the known round trip may be out of date.
             size = min(size, max(least, Int64(min(rate * (2 * (quickest ?? roundTrip) + queue), 1e12))))
         }
-        size = min(size, 8 * FetchPlan.pieceLength)
+        // Outstanding pieces take memory on both sides, and four of them fill 10 Gbit/s at a round trip of 3 ms.
+        size = min(size, (isRemote ? 8 : 4) * FetchPlan.pieceLength)
         if isRemote, size >= 4 * FetchPlan.pieceLength { parts = 4 }
         let part = min(max(size / parts, min(size, Self.smallPart)), FetchPlan.pieceLength)
         return (size, 1 << (Int64.bitWidth - 1 - part.leadingZeroBitCount))

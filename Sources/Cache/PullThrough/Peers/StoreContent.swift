@@ -31,6 +31,8 @@ package final class StoreContent: LocalContent {
     /// The IDs of downloads without a digest that were served to peers. The peers' transfers continue under
     /// the same key once the bytes are cached.
     private let given = Mutex(ExpiringCache<ReferenceName, [UInt8]>(limit: 256))
+    /// The name under which a blob was last served. A lookup by name spares each piece a query of the index.
+    private let publicNames = Mutex(ExpiringCache<Digest, ReferenceName>(limit: 256))
 
     /// - Parameter tunnelServer: serves the peers that use this node as their parent; nil if it is not a parent.
     package init(
@@ -109,12 +111,23 @@ package final class StoreContent: LocalContent {
     /// Returns the reference under which a peer may fetch the requested content. The caller checks its
     /// visibility.
     private func reference(for request: ContentRequest) async throws -> Reference? {
-        let candidates: [Reference?] =
-            switch (request.subject, request.under) {
-            case (.reference(let name), _), (.blob, let name?): [try await store.reference(name)]
-            case (.blob(let digest), nil): try await store.references(to: digest)
+        switch (request.subject, request.under) {
+        case (.reference(let name), _), (.blob, let name?):
+            return try await store.reference(name).flatMap { answers($0, request) ? $0 : nil }
+        case (.blob(let digest), nil):
+            if let name = publicNames.withLock({ $0.value(for: digest, now: clock.now) }),
+                let known = try await StoreUse.$isRecorded.withValue(
+                    false, operation: { try await store.reference(name) }),
+                answers(known, request)
+            {
+                return known
             }
-        return candidates.compactMap(\.self).first { answers($0, request) }
+            let found = try await store.references(to: digest).first { answers($0, request) }
+            if let found {
+                publicNames.withLock { $0.set(found.name, for: digest, until: clock.now + .seconds(60)) }
+            }
+            return found
+        }
     }
 
     private func answers(_ reference: Reference, _ request: ContentRequest) -> Bool {

@@ -42,6 +42,8 @@ package final class PeerServer: Sendable {
                     try channel.pipeline.syncOperations.addHandler(AcceptPause())
                 }
             }
+            // One write of a large reply must not pause the reading of requests.
+            .childChannelOption(.writeBufferWaterMark, value: .init(low: 128 << 10, high: 256 << 10))
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.tcpOption(.userTimeout), value: SessionLimits.userTimeout)
             .childChannelInitializer { channel in
