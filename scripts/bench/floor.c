@@ -1,16 +1,19 @@
 /* The least work that moves a blob between two nodes and on to a client: the baseline of section `lan`.
 
-     floor send PORT FILE                   sends FILE to each connection, in ChaCha20-Poly1305 frames
-     floor receive PORT SENDER_PORT FOLDER  answers GET .../sha256:DIGEST with the sender's blob, which it decrypts, hashes once
+     floor send PORT FOLDER                 answers GET /v2/NAME/KIND/sha256:DIGEST with the file FOLDER/KIND/DIGEST, in
+                                            ChaCha20-Poly1305 frames
+     floor receive PORT SENDER_PORT FOLDER  answers the same request with the sender's blob, which it decrypts, hashes once
                                             and stores durably; the last bytes wait until the digest is checked
 
-   Both listen on loopback and serve one connection at a time. There is no handshake, and the key is a constant. */
+   Both listen on loopback and have a thread for each connection. There is no handshake, and the key is a constant. */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <err.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <netinet/tcp.h>
 #include <openssl/evp.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,7 +26,9 @@
 enum { FRAME = 32 << 10, TAG = 16, FRAMES_PER_BATCH = 8, BATCH = FRAME * FRAMES_PER_BATCH };
 
 static const unsigned char key[32];
-static unsigned char plain[BATCH], sealed[BATCH + TAG * FRAMES_PER_BATCH];
+static _Thread_local unsigned char plain[BATCH], sealed[BATCH + TAG * FRAMES_PER_BATCH];
+/* `sender_port` is null in the sender. */
+static const char *folder_path, *sender_port;
 
 static void require(int condition, const char *what) {
     if (!condition) err(1, "%s", what);
@@ -64,8 +69,10 @@ static void crypt_batch(EVP_CIPHER_CTX *cipher, int encrypts, uint64_t offset, s
     }
 }
 
-static void send_blob(EVP_CIPHER_CTX *cipher, int peer, const char *path) {
+static void send_blob(EVP_CIPHER_CTX *cipher, int peer, const char *kind, const char *digest) {
     struct stat status;
+    char path[4096];
+    snprintf(path, sizeof path, "%s/%s/%s", folder_path, kind, digest);
     int file = open(path, O_RDONLY);
     require(file >= 0 && fstat(file, &status) == 0, path);
     uint64_t size = status.st_size;
@@ -83,21 +90,24 @@ static void serve_up_to(int client, int file, off_t *served, off_t end) {
     while (*served < end) require(sendfile(client, file, served, end - *served) > 0, "sendfile");
 }
 
-static void check_digest(EVP_MD_CTX *hash, const char *request) {
+static void check_digest(EVP_MD_CTX *hash, const char *expected) {
     unsigned char digest[32];
     char text[2 * sizeof digest + 1];
     require(EVP_DigestFinal_ex(hash, digest, NULL), "SHA-256");
     for (size_t at = 0; at < sizeof digest; at++) sprintf(text + 2 * at, "%02x", digest[at]);
-    if (!strstr(request, text)) errx(1, "the blob has another digest, %s", text);
+    if (strcmp(expected, text) != 0) errx(1, "the blob has another digest, %s", text);
 }
 
-static void receive_blob(EVP_CIPHER_CTX *cipher, int client, const char *request, const char *sender_port, const char *path) {
+static void receive_blob(EVP_CIPHER_CTX *cipher, int client, const char *request, const char *digest) {
     struct sockaddr_in address = loopback(sender_port);
-    int peer = socket(AF_INET, SOCK_STREAM, 0), folder = open(path, O_RDONLY | O_DIRECTORY);
-    int file = openat(folder, "partial", O_RDWR | O_CREAT | O_TRUNC, 0600);
-    require(file >= 0, path);
+    int peer = socket(AF_INET, SOCK_STREAM, 0), folder = open(folder_path, O_RDONLY | O_DIRECTORY);
+    char partial[80];
+    snprintf(partial, sizeof partial, "%s.partial", digest);
+    int file = openat(folder, partial, O_RDWR | O_CREAT | O_TRUNC, 0600);
+    require(file >= 0, folder_path);
     uint64_t size;
-    require(connect(peer, (struct sockaddr *)&address, sizeof address) == 0 && write(peer, "\n", 1) == 1, "connect");
+    require(connect(peer, (struct sockaddr *)&address, sizeof address) == 0, "connect");
+    write_all(peer, request, strlen(request));
     require(recv(peer, &size, sizeof size, MSG_WAITALL) == sizeof size, "recv");
     dprintf(client, "HTTP/1.1 200 OK\r\nContent-Length: %" PRIu64 "\r\nConnection: close\r\n\r\n", size);
     EVP_MD_CTX *hash = EVP_MD_CTX_new();
@@ -111,37 +121,49 @@ static void receive_blob(EVP_CIPHER_CTX *cipher, int client, const char *request
         require(EVP_DigestUpdate(hash, plain, count), "SHA-256");
         write_all(file, plain, count);
     }
-    check_digest(hash, request);
-    require(fdatasync(file) == 0 && renameat(folder, "partial", folder, "blob") == 0 && fsync(folder) == 0, "store");
+    check_digest(hash, digest);
     serve_up_to(client, file, &served, size);
+    require(fdatasync(file) == 0 && renameat(folder, partial, folder, digest) == 0 && fsync(folder) == 0, "store");
     EVP_MD_CTX_free(hash);
     close(file);
     close(folder);
     close(peer);
 }
 
+static void *serve(void *argument) {
+    int connection = (intptr_t)argument;
+    char request[4096] = {0}, kind[16], digest[65];
+    /* A connection without a request only checks that the port is open. */
+    if (read(connection, request, sizeof request - 1) > 0) {
+        if (sscanf(request, "GET /v2/%*[a-z]/%15[a-z]/sha256:%64[0-9a-f]", kind, digest) != 2) errx(1, "unknown request");
+        EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
+        require(cipher && EVP_CipherInit_ex(cipher, EVP_chacha20_poly1305(), NULL, NULL, NULL, !sender_port), "ChaCha20-Poly1305");
+        if (sender_port) {
+            receive_blob(cipher, connection, request, digest);
+        } else {
+            send_blob(cipher, connection, kind, digest);
+        }
+        EVP_CIPHER_CTX_free(cipher);
+    }
+    close(connection);
+    return NULL;
+}
+
 int main(int count, char **words) {
     int sends = count == 4 && strcmp(words[1], "send") == 0;
     if (!sends && !(count == 5 && strcmp(words[1], "receive") == 0)) {
-        errx(2, "usage: floor send PORT FILE | floor receive PORT SENDER_PORT FOLDER");
+        errx(2, "usage: floor send PORT FOLDER | floor receive PORT SENDER_PORT FOLDER");
     }
-    EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
-    require(cipher && EVP_CipherInit_ex(cipher, EVP_chacha20_poly1305(), NULL, NULL, NULL, sends), "ChaCha20-Poly1305");
+    folder_path = words[count - 1];
+    sender_port = sends ? NULL : words[3];
     struct sockaddr_in address = loopback(words[2]);
-    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    int listener = socket(AF_INET, SOCK_STREAM, 0), on = 1;
+    require(setsockopt(listener, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) == 0, "setsockopt");
     require(bind(listener, (struct sockaddr *)&address, sizeof address) == 0 && listen(listener, 8) == 0, "listen");
     for (;;) {
-        char request[4096] = {0};
-        int connection = accept(listener, NULL, NULL);
+        pthread_t thread;
+        intptr_t connection = accept(listener, NULL, NULL);
         require(connection >= 0, "accept");
-        /* A connection without a request only checks that the port is open. */
-        if (read(connection, request, sizeof request - 1) > 0) {
-            if (sends) {
-                send_blob(cipher, connection, words[3]);
-            } else {
-                receive_blob(cipher, connection, request, words[3], words[4]);
-            }
-        }
-        close(connection);
+        require(pthread_create(&thread, NULL, serve, (void *)connection) == 0 && pthread_detach(thread) == 0, "thread");
     }
 }

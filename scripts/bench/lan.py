@@ -29,6 +29,11 @@ from .results import OURS, Result
 from .rounds import ROUNDS, alternate
 
 FLOOR, DISTRIBUTION = "floor", "docker-registry"
+COMPARISONS = [
+    ("CPU, by the floor", "both", OURS, FLOOR),
+    ("time, by docker-registry", "client", OURS, DISTRIBUTION),
+    ("the floor's time, by docker-registry", "client", FLOOR, DISTRIBUTION),
+]
 TAIL_BYTES = 64
 Sample = dict[str, float]
 
@@ -51,7 +56,7 @@ class NeighborPulls:
         self.large = origin.publish_noise([bench.choose(400_000_000, 40_000_000)])
         self.layer = self.large.layers[0]
         self.floor = f"{bench.folder}/floor"
-        run(["gcc", "-O2", "-o", self.floor, str(Path(__file__).with_name("floor.c")), "-lcrypto"])
+        run(["gcc", "-O2", "-pthread", "-o", self.floor, str(Path(__file__).with_name("floor.c")), "-lcrypto"])
         self.registry = servers.docker_registry(f"{bench.folder}/registry")
         with Client(self.registry.port, REPOSITORY) as pusher:
             pusher.push(self.image, "latest")
@@ -77,10 +82,10 @@ class NeighborPulls:
             for case in "sender", "receiver", "both":
                 used.add(case, name, samples.get(case))
             times.add("client", name, samples.get("client"))
-        for case, key, baseline in ("CPU, by the floor", "both", FLOOR), ("time, by docker-registry", "client", DISTRIBUTION):
-            ratios.add(case, OURS, [ours / theirs for ours, theirs in zip(found[OURS][key], found[baseline][key], strict=True)])
+        for case, key, name, baseline in COMPARISONS:
+            ratios.add(case, OURS, [one / other for one, other in zip(found[name][key], found[baseline][key], strict=True)])
         megabytes = result.table("MB", "MB", scale=1e-6)
-        for case in "peak memory", "read for the last bytes":
+        for case in "peak memory", "mapped files", "read for the last bytes":
             megabytes.add(case, OURS, found[OURS][case])
 
     def prepare_machine(self) -> None:
@@ -125,6 +130,7 @@ class NeighborPulls:
         if (sent := self.origin.sent_bytes()) > self.layer.size / 100:
             raise Failed(f"the receiver took {sent} bytes from the upstream instead of its neighbor")
         sample |= {"sender": sending, "receiver": receiving, "both": sending + receiving, "peak memory": peak_memory(programs)}
+        sample["mapped files"] = max(node.mapped_bytes() for node in pair)
         sender.remove()
         sample["read for the last bytes"] = self.read_for_tail(receiver)
         receiver.remove()
@@ -151,15 +157,17 @@ class NeighborPulls:
         folder, ports = Path(self.bench.folder, "floor-store"), (free_port(), free_port())
         folder.mkdir()
         with (
-            Program("floor", [self.floor, "send", str(ports[0]), str(self.layer.content)]).wait_for_port(ports[0]) as sender,
+            Program("floor", [self.floor, "send", str(ports[0]), self.origin.content.folder]).wait_for_port(ports[0]) as sender,
             Program("floor", [self.floor, "receive", str(ports[1]), str(ports[0]), str(folder)]).wait_for_port(ports[1]) as receiver,
         ):
+            seconds = self.fetch(ports[1], REPOSITORY)
             self.prepare_machine()
             before = {program: cpu_seconds([program]) for program in (sender, receiver)}
-            client.timed(ports[1], path_of(self.layer), self.layer.size)
-            sending, receiving = (cpu_seconds([program]) - seconds for program, seconds in before.items())
+            client.timed(ports[1], f"/v2/{REPOSITORY}/blobs/{self.layer.digest}", self.layer.size)
+            cpu.wait_until_idle([sender, receiver])
+            sending, receiving = (cpu_seconds([program]) - used for program, used in before.items())
         shutil.rmtree(folder)
-        return {"sender": sending, "receiver": receiving, "both": sending + receiving}
+        return {"client": seconds, "sender": sending, "receiver": receiving, "both": sending + receiving}
 
     def from_registry(self, _: int) -> Sample:
         with cpu.Meter(self.registry) as meter:

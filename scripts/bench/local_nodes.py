@@ -157,6 +157,10 @@ copies = 1
     def cpu_seconds(self) -> float:
         return cpu_seconds([self.program])
 
+    def mapped_bytes(self) -> int:
+        """Returns the part of the resident memory that holds pages of the program and its libraries."""
+        return 1024 * int(re.findall(r"RssFile:\s+(\d+) kB", Path(f"/proc/{self.program.pid}/status").read_text())[0])
+
     def io_counter(self, name: str) -> int:
         """Returns a counter of /proc/PID/io."""
         return int(re.findall(rf"^{name}: (\d+)", Path(f"/proc/{self.program.pid}/io").read_text(), re.MULTILINE)[0])
