@@ -41,6 +41,12 @@ extension ChunkStore {
         return max(0, pinned.reduce(0) { $0 + $1.size } - (try await pinnedBytes()))
     }
 
+    /// Keeps rehydration from taking the space of pinned content that has yet to arrive. Each call replaces the owner's
+    /// previous one, and counts for a day.
+    package func expectPinned(bytes: Int64, for owner: String) {
+        maintenance.rehydrations.pendingPins.set(bytes, for: owner, at: environment.clock.milliseconds())
+    }
+
     /// Deduplicates pinned content until `bytes` more fit beside it. This is the last resort for a release, because
     /// it makes reads of that content slow.
     /// - Returns: whether they fit.

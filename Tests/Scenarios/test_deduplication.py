@@ -6,8 +6,8 @@ from pathlib import Path
 
 from harness import wait_until
 from layer_updates import APP, build, metric, program
-from rollouts import RolloutScenario
-from test_originals import blob_file, deduplicated, wait_until_deduplicated
+from rollouts import RolloutScenario, hours
+from test_originals import HOSTED, Originals, blob_file, deduplicated, stop_and_age, wait_until_deduplicated
 from upstreams import Image
 
 
@@ -75,3 +75,45 @@ class Deduplication(RolloutScenario):
         self.cut(shop)
         for image in release, *builds:
             self.assertTrue(shop.ask("GET", f"/v2/{APP}/blobs/{image.layer_digest}").body == image.layer)
+
+    def test_pinned_content_becomes_whole_only_beside_a_release_that_waits_for_its_window(self):
+        builds = similar_builds(2)
+        size = len(builds[0].layer)
+        self.office(unrelated(3 * size), *builds)
+        by_age = 'deduplicate_after = "0s"\n'
+        shop = self.shop("shop-a", more=watermarks(5.6 * size, 5.7 * size) + by_age)
+        for number, image in enumerate(builds, 2):
+            self.pull(shop, f"v{number}", image)
+        self.restart(shop)
+        wait_until_deduplicated(shop, dict(enumerate(builds)))
+        self.create("--window", hours(3, 4))
+        self.reaches("shop-a", "waiting", "for the window")
+        # Beside the chunks and the release, there is room for one whole layer.
+        shop.command("pin", f"{APP}:v2", f"{APP}:v3")
+        wait_until(lambda: len(deduplicated(shop)) == 1, "one pinned layer is whole")
+        self.create("--window", hours(-1, 1))
+        self.reaches("shop-a", "complete")
+        self.assertEqual(metric(shop, "store_folded_total"), 2)
+        self.assertEqual(len(deduplicated(shop)), 1)
+
+
+class HostedContent(Originals):
+    def test_a_full_store_deduplicates_replicated_layers_and_keeps_sole_copies_whole(self):
+        builds = similar_builds(5, 500_000)
+        size = len(builds[0].layer)
+        tables = HOSTED + HOSTED.replace('"site"', '"shared"') + "copies = 2\n"
+        node, peer = self.cluster(2, tables)
+        sole = self.push(node, {f"v{n}": builds[n] for n in range(2)})
+        replicated = self.push(node, {f"v{n}": builds[n] for n in range(2, 5)}, "shared/app")
+        for image in replicated.values():
+            wait_until(blob_file(peer, image.layer_digest).exists, "the peer has a replica")
+        stop_and_age(node, hours=8 * 24)
+        node.configure(node.base + tables + watermarks(size, 3 * size))
+        node.start()
+        # The sole copies were used least recently, so they had their turn.
+        wait_until_deduplicated(node, replicated)
+        self.assertEqual(deduplicated(node), {image.layer_digest for image in replicated.values()})
+        peer.stop()
+        self.assertEqual(self.broken(node, sole), [])
+        for image in replicated.values():
+            self.assertTrue(node.ask("GET", f"/v2/shared/app/blobs/{image.layer_digest}").body == image.layer)

@@ -14,6 +14,7 @@ from layer_updates import APP, build, layers
 from requirements import IS_SOAK, needs_root
 from rollouts import RolloutScenario, progress, site_of, wait_until_ok
 from sites import SiteScenario
+from test_originals import stop_and_age
 from upstreams import Image
 
 RELEASES = int(os.environ.get("EDGENODE_RELEASES") or (500 if IS_SOAK else 20))
@@ -183,7 +184,8 @@ class SmallSite(RolloutScenario):
         self.install(2)
         self.limit(shop, 7 * MIB)
         # After a start, the scrub is the only reader, and takes minutes for the first layer.
-        self.restart(shop)
+        stop_and_age(shop, hours=1)
+        shop.start()
         wait_until(lambda: has_open(shop, images[0].layer_digest), "the scrub reads the first layer")
         self.assertNotIn("whole_layers", self.install(3))
         self.assertNotIn("corrupt", shop.log)

@@ -69,6 +69,14 @@ def rows(node, query, *values):
             return []
 
 
+def stop_and_age(node, hours):
+    """Stops a node cleanly, and makes its store look as if it had run for so many more hours."""
+    node.process.terminate()
+    node.process.wait(60)
+    with closing(sqlite3.connect(store(node) / "index.sqlite")) as index, index:
+        assert index.execute("update state set value = value + ? where key = 'time'", [hours * 3_600_000]).rowcount == 1
+
+
 def last_byte(node, query, *values):
     """The pack file and the offset of the last byte of the record whose ID `query` selects."""
     [(pack, end)] = rows(node, f"select pack, offset + length from records where id = ({query})", *values)

@@ -2,10 +2,13 @@
 
 import random
 import re
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 
 from cluster import ClusterScenario
 from harness import Node, wait_until
+from test_originals import blob_file, rows, store
 from upstreams import Image, Registry
 
 SIZE = 40_000_000
@@ -59,6 +62,24 @@ class CachedLayer(ClusterScenario):
         node.start()
         self.pull(node)
         node.wait_for_log("corrupt")
+
+    def test_the_scrub_saves_missing_states_and_skips_new_layers(self) -> None:
+        node = self.node(self.tables)
+        for name in "new", "old":
+            image = Image(name, random.Random(name).randbytes(2_000_000))
+            self.registry.add("public/app", name, image)
+            self.expect(node.ask("GET", f"/v2/r.test/public/app/blobs/{image.layer_digest}"), 200)
+            wait_until(blob_file(node, image.layer_digest).exists, "the layer is stored")
+        node.process.terminate()
+        node.process.wait(60)
+        with closing(sqlite3.connect(store(node) / "index.sqlite")) as index, index:
+            # The scrub reaches the last row after the other one.
+            [(last_row,)] = index.execute("select max(blob) from piece_states").fetchall()
+            index.execute("update blobs set created = created - 3600000 where id = ?", [last_row])
+            index.execute("delete from piece_states")
+        node.configure(self.registry.table("r.test") + '[store]\nscrub_rate = "1 GiB/s"\n')
+        node.start()
+        wait_until(lambda: rows(node, "select blob from piece_states") == [(last_row,)], "only the old layer has states")
 
     def test_neither_the_holder_nor_its_neighbor_reads_the_layer_to_hash_it(self) -> None:
         holder, other = self.cluster(2, "copies = 1\nzone_order = ['default']\n" + self.tables)

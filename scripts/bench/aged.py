@@ -153,6 +153,8 @@ class AgedLayers:
         self.bench.say("idle")
         nodes, window = [self.copy_of(template) for _ in range(self.rounds)], self.bench.choose(20, 5)
         for node in nodes:
+            # The scrub skips new content.
+            advance_store_clock(node, 1)
             node.start()
         time.sleep(SCRUB_DELAY)
         before = {node: node.cpu_seconds() for node in nodes}

@@ -9,6 +9,8 @@ from collections.abc import Sequence
 from contextlib import closing
 
 SIZE, FILES_PER_PACK = 1000, 250_000
+# The objects are this many milliseconds old, because the scrub skips new ones.
+DAY = 86_400_000
 CRC_TABLE = [functools.reduce(lambda value, _: value >> 1 ^ (value & 1) * 0x82F63B78, range(8), byte) for byte in range(256)]
 METADATA = "learned, checked, origin, validator, type, verified, refs.access"
 
@@ -48,7 +50,7 @@ def add_pack(index: sqlite3.Connection, store: str, paths: Sequence[str]) -> Non
             digest, time, access = hashlib.sha256(content).digest(), metadata[kind][0], metadata[kind][-1]
             encoded = record(digest, len(content), payload)
             records.append((row, number, len(pack), len(encoded)))
-            blobs.append((row, b"\1" + digest, len(content), row, time, time, access))
+            blobs.append((row, b"\1" + digest, len(content), row, time - DAY, time, access))
             refs.append((kind + path[1:].replace("/@v/", "@"), row, *metadata[kind], h1, time))
             pack += encoded
     with open(f"{store}/packs/{number:016x}.pack", "wb") as file:

@@ -30,7 +30,7 @@ struct DeduplicationPolicy: Sendable {
     ///   qualify without reading it.
     func leastSaving(_ row: BlobRow) async throws -> DeduplicationThreshold? {
         guard try await chunkIndexer.isLayer(row) else {
-            let shared = try await chunkIndexer.shared(of: row) ?? 0
+            let shared = try await chunkIndexer.sharing(of: row)?.bytes ?? 0
             if reason == .age {
                 return DeduplicationThreshold(
                     others: shared * 8 >= row.size ? 0 : 1.0 / 16, layers: layerSaving)

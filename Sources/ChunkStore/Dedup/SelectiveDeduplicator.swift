@@ -9,17 +9,16 @@ struct SelectiveDeduplicator: Sendable {
     let chunkIndexer: ChunkIndexer
     let deduplicator: Deduplicator
     let thread: BlockingPool
-    let throttle: Throttle
+    let turns: BlobTurns
+
+    var throttle: Throttle { turns.throttle }
 
     /// Indexes the blobs that are not indexed yet. The policy sees only the similarities between indexed blobs.
     func indexChunks(of rows: [BlobRow]) async throws {
-        let pace = throttle
-        for row in rows where !pace.isStopped {
+        for row in rows where !throttle.isStopped {
             try Task.checkCancellation()
             do {
-                _ = try await pace.behind.locked {
-                    try await chunkIndexer.indexChunks(row.digest, pace: { pace.spend($0) })
-                }
+                try await turns.runInterruptibly { try await chunkIndexer.indexChunks(row.digest, pace: $0) }
             } catch StoreError.damaged(_, let what) {
                 try await blobWriter.dropDamaged(row.digest, what)
             }
@@ -36,7 +35,7 @@ struct SelectiveDeduplicator: Sendable {
         let policy = DeduplicationPolicy(
             environment: environment, index: index, blobReader: blobReader, chunkIndexer: chunkIndexer,
             thread: thread, reason: reason, isCandidate: isCandidate, pace: { pace.spend($0) })
-        return try await pace.behind.locked {
+        return try await turns.run {
             guard try await chunkIndexer.indexingOutcome(of: row.digest) == .cut,
                 let leastSaving = try await policy.leastSaving(row)
             else { return .notWorthwhile }

@@ -9,8 +9,8 @@ extension Evictor {
     struct Shortage {
         /// The blobs that stayed whole, and when they were examined.
         var examined: [Digest: Int64] = [:]
-        /// The last search that left nothing to examine, and the usage after it.
-        var lastSearch: (time: Int64, used: Int64)?
+        /// The last search that left nothing to examine, the usage after it, and the sole copies that it passed over.
+        var lastSearch: (time: Int64, used: Int64, soleCopies: [Digest])?
         /// The pinned blobs that are not rehydrated, because a release needs their space.
         var yielded: (blobs: Set<Digest>, since: Int64)?
         /// The pinned blobs of the last attempt that freed too little, and the space that they took after it.
@@ -21,26 +21,27 @@ extension Evictor {
     private static let examinationInterval: Int64 = 86_400_000
     /// The time between searches while the usage does not change, in milliseconds. A search reads the whole index.
     private static let searchInterval: Int64 = 3_600_000
-    /// How long a release may take to use the space that pinned blobs have yielded, in milliseconds. It may have to
-    /// wait for its download window.
-    private static let yieldPeriod: Int64 = 86_400_000
     /// A round examines blobs of about this total size, so that other maintenance can run.
     private static let roundBytes: Int64 = 1 << 30
 
     /// Deduplicates content that is neither pinned nor in use, the least recently used first, while space is short.
     func deduplicateUnused() async throws {
-        let (space, now) = (blobWriter.space, environment.clock.milliseconds())
+        let space = blobWriter.space
+        let now = environment.clock.milliseconds()
         let level = try await environment.pool.run { try space.shortageLevel() }
         guard space.used > level, environment.originals.areKnown, index.suspectReason == nil else { return }
         if let last = shortage.withLock({ $0.lastSearch }),
-            (0..<Self.searchInterval).contains(now - last.time), abs(space.used - last.used) <= level / 100
+            (0..<Self.searchInterval).contains(now - last.time), abs(space.used - last.used) <= level / 100,
+            last.soleCopies.allSatisfy(isKeptAsSoleCopy)
         {
             return
         }
         guard try await usedAfterCompaction() > level else { return }
         await usage.flushTouches()
         let pinned = Set(try await pinResolver.pinnedBlobs().map(\.id))
-        let candidates = try await deduplicable(try await unusedBlobs().filter { !pinned.contains($0.id) })
+        let unused = try await unusedBlobs().filter { $0.location == .file && !pinned.contains($0.id) }
+        let soleCopies = unused.map(\.digest).filter(isKeptAsSoleCopy)
+        let candidates = try await deduplicable(unused)
         let digests = Set(candidates.map(\.digest))
         let examined = shortage.withLock { shortage in
             shortage.examined = shortage.examined.filter {
@@ -54,16 +55,23 @@ extension Evictor {
             return bytes < Self.roundBytes
         }
         try await selective.indexChunks(of: Array(batch))
+        var check = CandidateCheck(index: index, pinResolver: pinResolver, usage: usage)
         for row in batch where !throttle.isStopped {
             if try await usedAfterCompaction() <= level { return }
             shortage.withLock { $0.examined[row.digest] = now }
-            if isBusy(row.digest) { continue }
+            guard !isBusy(row.digest), try await check.passes(row, unusedSince: row.used + 1) else {
+                continue
+            }
             // The first of several similar blobs saves nothing, but makes those that were skipped worthwhile.
             if let stored = try await deduplicate(row, among: digests), stored * 3 > row.size * 2 {
                 shortage.withLock { $0.examined = [:] }
             }
         }
-        if batch.isEmpty { shortage.withLock { $0.lastSearch = (now, space.used) } }
+        if batch.isEmpty { shortage.withLock { $0.lastSearch = (now, space.used, soleCopies) } }
+    }
+
+    private func isKeptAsSoleCopy(_ digest: Digest) -> Bool {
+        !environment.configuration.deduplicatesSoleCopies && environment.originals.isSoleCopy(digest)
     }
 
     /// Deduplicates pinned content, the least recently used first, until it takes at most `target` bytes.
@@ -116,7 +124,7 @@ extension Evictor {
     func hasYieldedSpace(_ digest: Digest) -> Bool {
         guard let yielded = shortage.withLock({ $0.yielded }) else { return false }
         return yielded.blobs.contains(digest)
-            && (0..<Self.yieldPeriod).contains(environment.clock.milliseconds() - yielded.since)
+            && (0..<PendingPins.lifetime).contains(environment.clock.milliseconds() - yielded.since)
     }
 
     /// Returns the whole files among `rows` that need not stay whole.
@@ -142,19 +150,21 @@ extension Evictor {
 
     /// Deduplicates a victim that shares most of its bytes with other blobs. The first of several similar
     /// blobs frees little, but each later one frees almost as much as eviction would, and no content is lost.
-    func deduplicateInstead(_ victim: BlobRow) async throws -> Bool {
-        // Do not wait for background work on a large layer, and do not let such work start between these
-        // steps.
-        try await throttle.behind.lockedIfFree { try await deduplicate(victim) } ?? false
+    /// - Parameter isPaced: whether to wait for the budget of CPU time while nobody waits for the eviction. The time is
+    ///   charged in any case.
+    func deduplicateInstead(_ victim: BlobRow, isPaced: Bool) async throws -> Bool {
+        // Skip deduplication if a disk error hides how much is shared.
+        let indexer = selective.chunkIndexer
+        guard let sharing = try? await environment.pool.run({ indexer.sharingHere(of: victim) }),
+            sharing.bytes * 2 >= victim.size, !(sharing.isLayer && throttle.isHurried)
+        else { return false }
+        return try await selective.turns.interrupt { try await deduplicate(victim, isPaced: isPaced) }
+            ?? false
     }
 
-    private func deduplicate(_ victim: BlobRow) async throws -> Bool {
-        // Skip deduplication if a disk error hides how much is shared.
-        guard let shared = try? await selective.chunkIndexer.shared(of: victim), shared * 2 >= victim.size
-        else {
-            return false
-        }
+    private func deduplicate(_ victim: BlobRow, isPaced: Bool) async throws -> Bool {
         let throttle = throttle
+        let gate = gate
         do {
             // A layer takes seconds to deduplicate. Writers that need space, now or in the meantime, must not
             // wait for it.
@@ -162,7 +172,10 @@ extension Evictor {
             let threshold = DeduplicationThreshold(others: 0, layers: isHurried ? .infinity : 0)
             let outcome = try await selective.deduplicator.deduplicate(
                 victim.digest, leastSaving: threshold,
-                pace: { _ in !throttle.isStopped && (isHurried || !throttle.isHurried) },
+                pace: { bytes in
+                    throttle.spend(bytes, skipsWait: { !isPaced || gate.waiterCount > 0 })
+                        && (isHurried || !throttle.isHurried)
+                },
                 isClosing: { throttle.isStopped })
             guard case .deduplicated(let stored) = outcome else {
                 // Do not fall back to eviction just because the store is closing.

@@ -131,7 +131,10 @@ final class Evictor: SpaceReclaimer {
     }
 
     /// Evicts down to the low watermark if usage exceeds the high one.
-    func trim() async { await gate.locked { _ = await free(incoming: 0) } }
+    /// - Parameter isPaced: whether deduplication waits for the budget of CPU time, because no caller waits for it.
+    func trim(isPaced: Bool = false) async {
+        await gate.locked { _ = await free(incoming: 0, isPaced: isPaced) }
+    }
 
     /// Evicts one blob unless it is pinned.
     /// - Returns: false if the blob was kept or is not stored.
@@ -150,7 +153,7 @@ final class Evictor: SpaceReclaimer {
     private static let indexRoom: Int64 = 1 << 20
 
     /// - Returns: false if another call cannot free more.
-    private func free(incoming: Int64, sparesBases: Bool = true) async -> Bool {
+    private func free(incoming: Int64, sparesBases: Bool = true, isPaced: Bool = false) async -> Bool {
         let isDetached = index.databases.isDetached(environment.layout.index)
         let (incoming, space) = (incoming + (isDetached ? Self.indexRoom : 0), blobWriter.space)
         do {
@@ -170,7 +173,9 @@ final class Evictor: SpaceReclaimer {
                 let (target, isReached) = try await consultAdvisor(target: lowWater, incoming: incoming)
                 let ranOut =
                     isReached
-                    ? false : try await evict(downTo: target, incoming: incoming, sparesBases: sparesBases)
+                    ? false
+                    : try await evict(
+                        downTo: target, incoming: incoming, sparesBases: sparesBases, isPaced: isPaced)
                 let freed = try await packRewriter.rewritePacks(toFree: space.used - target)
                 if ranOut && freed == 0 { return false }
                 if target > lowWater, space.used <= target { return true }
@@ -189,7 +194,9 @@ final class Evictor: SpaceReclaimer {
 
     /// Evicts until usage, less the space that compaction will free, is at most `target`.
     /// - Returns: true if nothing evictable is left.
-    private func evict(downTo target: Int64, incoming: Int64, sparesBases: Bool) async throws -> Bool {
+    private func evict(downTo target: Int64, incoming: Int64, sparesBases: Bool, isPaced: Bool) async throws
+        -> Bool
+    {
         var pins: PinnedContent?
         var evictsSmallObjects = false
         state.withLock { $0.policy.reconsider() }
@@ -216,7 +223,9 @@ final class Evictor: SpaceReclaimer {
                         return true
                     }
                 }
-                if victim.location == .file, try await deduplicateInstead(victim) { continue }
+                if victim.location == .file, try await deduplicateInstead(victim, isPaced: isPaced) {
+                    continue
+                }
                 _ = try await drop(victim, pins: now)
             }
         }

@@ -75,7 +75,8 @@ final class PinResolver: Sendable {
         let pins = try await pinnedContent()
         return try await index.readers.read { connection in
             let named = try Self.references(matching: pins.patterns, below: "", connection)
-            var (bytes, counted) = (Int64(0), Set<Int64>())
+            var bytes = Int64(0)
+            var counted = Set<Int64>()
             for digest in pins.reached.union(named.map(\.digest)) {
                 guard let row = try connection.blob(digest) else { continue }
                 guard row.location == .recipe, let recipe = try connection.recipe(blob: row.id) else {

@@ -46,3 +46,16 @@ extension SQLiteConnection {
             .blob(body + SHA256.hash(body).prefix(Self.checksumSize)))
     }
 }
+
+extension StoreIndex {
+    /// Adds the missing states of a blob whose file matches its digest, or replaces wrong ones. If that fails, the next
+    /// verification of the whole file tries again.
+    func repair(_ states: PieceStates, of row: BlobRow) async {
+        guard states.ends.count > 1, (try? await readers.read { try $0.pieceStates(of: row) }) != states
+        else { return }
+        try? await writer.transaction { stage in
+            guard let blob = try stage.connection.blob(row.digest)?.id else { return }
+            try stage.connection.setPieceStates(states, ofBlob: blob)
+        }
+    }
+}

@@ -62,10 +62,11 @@ final class ColdBlobScanner: Sendable {
         var remaining = ready[...]
         defer { postpone(remaining.dropFirst()) }
         try await selective.indexChunks(of: ready)
+        var check = CandidateCheck(index: index, pinResolver: pinResolver, usage: usage)
         while let row = remaining.first, !selective.throttle.isStopped {
             if selective.blobReader.isInUse(row.digest) {
                 postpone([row])
-            } else {
+            } else if try await check.passes(row, unusedSince: before) {
                 _ = try await selective.deduplicate(row, for: .age) {
                     $0.used < before && !pinned.contains($0.id)
                 }

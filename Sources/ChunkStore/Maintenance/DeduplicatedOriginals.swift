@@ -28,8 +28,10 @@ final class DeduplicatedOriginals: Sendable {
         environment: StoreEnvironment, index: StoreIndex, rehydrations: RehydrationQueue,
         throttle: Throttle
     ) {
-        (self.environment, self.index) = (environment, index)
-        (self.rehydrations, self.throttle) = (rehydrations, throttle)
+        self.environment = environment
+        self.index = index
+        self.rehydrations = rehydrations
+        self.throttle = throttle
     }
 
     private var maps: ChunkMaps { ChunkMaps(layout: environment.layout, files: environment.files) }

@@ -20,21 +20,23 @@ final class IndexingQueue: Sendable {
     private let blobWriter: BlobWriter
     private let chunkIndexer: ChunkIndexer
     private let deduplicator: Deduplicator
-    private let throttle: Throttle
+    private let turns: BlobTurns
     private let state = Mutex(State())
     private let wakeUps = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
     init(
         environment: StoreEnvironment, index: StoreIndex, blobWriter: BlobWriter, chunkIndexer: ChunkIndexer,
-        deduplicator: Deduplicator, throttle: Throttle
+        deduplicator: Deduplicator, turns: BlobTurns
     ) {
         self.index = index
         self.blobWriter = blobWriter
         self.chunkIndexer = chunkIndexer
         self.deduplicator = deduplicator
-        self.throttle = throttle
+        self.turns = turns
         demand = IndexDemand(environment: environment, index: index, space: blobWriter.space)
     }
+
+    private var throttle: Throttle { turns.throttle }
 
     func note(_ event: StoreEvent) {
         switch event {
@@ -102,7 +104,10 @@ final class IndexingQueue: Sendable {
         defer { if let failure { enqueue(failure.digest) } }
         while !throttle.isStopped {
             guard try await demand.exists() else {
-                return state.withLock { ($0.published, $0.backlog) = ([], nil) }
+                return state.withLock { state in
+                    state.published = []
+                    state.backlog = nil
+                }
             }
             if let deadline, deadline < .now { return wake() }
             guard let digest = try await next() else { break }
@@ -131,7 +136,10 @@ final class IndexingQueue: Sendable {
     private func next() async throws -> Digest? {
         if state.withLock({ $0.backlog == nil }) {
             // The list includes the blobs that were published so far.
-            state.withLock { ($0.published, $0.backlog) = ([], []) }
+            state.withLock { state in
+                state.published = []
+                state.backlog = []
+            }
             do {
                 // The oldest come first, because the chunk index takes its latest rows for the newest blobs.
                 let rows = try await index.readers.read { try $0.blobsInFiles() }.sorted()
@@ -159,11 +167,8 @@ final class IndexingQueue: Sendable {
     }
 
     private func indexChunks(_ digest: Digest) async throws {
-        let throttle = throttle
         do {
-            _ = try await throttle.behind.locked {
-                try await chunkIndexer.indexChunks(digest, pace: { throttle.spend($0) })
-            }
+            try await turns.runInterruptibly { try await chunkIndexer.indexChunks(digest, pace: $0) }
         } catch StoreError.damaged(_, let what) {
             try await blobWriter.dropDamaged(digest, what)
         }

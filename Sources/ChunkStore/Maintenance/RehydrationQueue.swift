@@ -38,16 +38,19 @@ final class RehydrationQueue: RehydrationStarter {
         var pinTask: Task<Void, Never>?
     }
 
+    let pendingPins = PendingPins()
     private let rehydrator: Rehydrator
     private let evictor: Evictor
+    private let turns: BlobTurns
     private let state = Mutex(State())
     /// Keeps two rehydrations from counting on the same free space.
     private let reserving = AsyncMutex()
     private let pinSearches = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
-    init(rehydrator: Rehydrator, evictor: Evictor) {
+    init(rehydrator: Rehydrator, evictor: Evictor, turns: BlobTurns) {
         self.rehydrator = rehydrator
         self.evictor = evictor
+        self.turns = turns
     }
 
     private var environment: StoreEnvironment { rehydrator.environment }
@@ -98,7 +101,8 @@ final class RehydrationQueue: RehydrationStarter {
     /// Rehydrates the blobs that wait for a round of maintenance.
     func runRound() async {
         let (waiting, isStarted) = state.withLock { state in
-            (state.refused, state.lacksVictims) = ([], false)
+            state.refused = []
+            state.lacksVictims = false
             return (exchange(&state.waiting, with: []), state.pinTask != nil)
         }
         for digest in waiting.sorted() where !throttle.isStopped {
@@ -111,7 +115,7 @@ final class RehydrationQueue: RehydrationStarter {
     /// - Returns: false if the blob is not deduplicated, is already being rehydrated, or the store is closing.
     /// - Throws: `StoreError.noSpace`, or disk and index errors.
     func rehydrate(_ digest: Digest, displacing displacement: Displacement) async throws -> Bool {
-        try await throttle.behind.locked {
+        try await turns.run {
             guard let reader = try await rehydrator.reader(of: digest) else { return false }
             let rehydration = Rehydration(reader)
             let isFirst = state.withLock { state in
@@ -130,7 +134,8 @@ final class RehydrationQueue: RehydrationStarter {
         var hasFailed = true
         defer {
             state.withLock { state in
-                (state.running[digest], state.tasks[digest]) = (nil, nil)
+                state.running[digest] = nil
+                state.tasks[digest] = nil
                 if hasFailed { state.refused.insert(digest) }
             }
         }
@@ -146,11 +151,17 @@ final class RehydrationQueue: RehydrationStarter {
     /// Reserves the blob's size below the high watermark, so that the rehydration causes no regular eviction.
     private func reserve(for row: BlobRow, displacing displacement: Displacement) async throws {
         if evictor.hasYieldedSpace(row.digest) { throw StoreError.noSpace }
-        let (space, pool) = (rehydrator.blobWriter.space, environment.pool)
+        let space = rehydrator.blobWriter.space
+        let pool = environment.pool
         let now = environment.clock.milliseconds()
         let idle = max(Evictor.usePeriod, displacement == .unusedMuchLonger ? 2 * (now - row.used) : 0)
         try await reserving.locked {
             let needed = try await pool.run { try space.highLevel() } - row.size
+            // A release can evict other content, but not a pinned blob that has become whole.
+            let pending = pendingPins.bytes(at: now)
+            if pending > 0, try await evictor.pinResolver.pinnedBytes() + pending > needed {
+                throw StoreError.noSpace
+            }
             if displacement == .unused, space.used > needed {
                 // Earlier rehydrations leave their chunks behind as dead bytes. A read is not worth moving the others.
                 _ = try await evictor.gate.locked {

@@ -84,13 +84,14 @@ final class StoreMaintenance: Sendable {
         deduplicator = Deduplicator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkReader: chunkReader, chunkIndexer: chunkIndexer, thread: indexingPool, faults: faults)
+        let turns = BlobTurns(throttle: indexingRateLimit)
         indexing = IndexingQueue(
             environment: environment, index: index, blobWriter: blobWriter, chunkIndexer: chunkIndexer,
-            deduplicator: deduplicator, throttle: indexingRateLimit)
+            deduplicator: deduplicator, turns: turns)
         let selective = SelectiveDeduplicator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkIndexer: chunkIndexer, deduplicator: deduplicator, thread: indexingPool,
-            throttle: indexingRateLimit)
+            turns: turns)
         coldBlobs = ColdBlobScanner(selective: selective, pinResolver: pinResolver, usage: usage)
         let rehydrator = Rehydrator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
@@ -102,7 +103,7 @@ final class StoreMaintenance: Sendable {
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             ingests: ingests, usage: usage, pinResolver: pinResolver, packRewriter: packRewriter,
             selective: selective, throttle: indexingRateLimit, faults: faults)
-        rehydrations = RehydrationQueue(rehydrator: rehydrator, evictor: evictor)
+        rehydrations = RehydrationQueue(rehydrator: rehydrator, evictor: evictor, turns: turns)
         deduplicatedOriginals = DeduplicatedOriginals(
             environment: environment, index: index, rehydrations: rehydrations, throttle: indexingRateLimit)
     }
@@ -228,7 +229,7 @@ final class StoreMaintenance: Sendable {
         await attempt("rehydrate sole copies") { try await deduplicatedOriginals.rehydrateSoleCopies() }
         await attempt("deduplicate") { try await coldBlobs.deduplicateNextBatch() }
         await attempt("deduplicate") { try await evictor.deduplicateUnused() }
-        await evictor.trim()
+        await evictor.trim(isPaced: true)
         await attempt("compact packs") { _ = try await packRewriter.rewritePacks(sealing: false) }
     }
 
@@ -263,7 +264,7 @@ final class StoreMaintenance: Sendable {
                 let walk = scrubber(on: scrubbing, recompresses: false)
                 let saved = Atomic(monotonicNanoseconds())
                 let report = try await walk.walk(
-                    after: after, pace: { pace.spend($0) },
+                    after: after, skipsNew: true, pace: { pace.spend($0) },
                     progress: { _, row in
                         let now = monotonicNanoseconds()
                         guard now - saved.load(ordering: .relaxed) >= Self.scrubSaveInterval.nanoseconds
@@ -280,7 +281,7 @@ final class StoreMaintenance: Sendable {
                         self.environment.layout.damagedIndex, in: self.index.databases)
                 }
             }
-            return .seconds(3600)
+            return Scrubber.period
         }
     }
 

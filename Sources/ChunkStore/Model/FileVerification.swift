@@ -3,7 +3,8 @@ import Synchronization
 
 /// The result of verifying all bytes of a blob.
 enum BlobCheckResult: Sendable, Equatable {
-    case sound
+    /// The states are those of a file that was hashed.
+    case sound(states: PieceStates? = nil)
     case damaged(String)
     /// The blob was removed, deduplicated or moved during the check.
     case changed

@@ -32,7 +32,9 @@ package struct PieceStep: Sendable {
     package init(_ bytes: some ByteSource, at offset: Int64, from start: [UInt8]) {
         var hasher = DigestHasher(resuming: start, after: offset)
         bytes.withBytes { hasher.update($0) }
-        (range, self.start, self.hasher) = (offset..<offset + Int64(bytes.count), start, hasher)
+        range = offset..<offset + Int64(bytes.count)
+        self.start = start
+        self.hasher = hasher
     }
 
     /// The digest of a blob that ends with this piece.

@@ -28,7 +28,7 @@ struct BlobChecker: Sendable {
         for (row, intactLength) in zip(batch, try intactRecords(batch)) {
             if let intactLength {
                 unpaced += intactLength
-                findings.append(.sound)
+                findings.append(.sound())
                 continue
             }
             let finding = try check(row) { bytes in
@@ -38,7 +38,10 @@ struct BlobChecker: Sendable {
                 return pace(unpaced)
             }
             findings.append(finding)
-            if finding != .sound && finding != .changed { return findings }
+            switch finding {
+            case .sound, .changed: continue
+            case .damaged, .stopped: return findings
+            }
         }
         if !pace(unpaced) { findings[findings.count - 1] = .stopped }
         return findings
@@ -107,8 +110,10 @@ struct BlobChecker: Sendable {
         guard let source = try blobReader.source(of: row) else { return .damaged("its file is missing") }
         let size = try source.fileSize()
         guard size == row.size else { return .damaged("its file has \(size) bytes instead of \(row.size)") }
-        guard let digest = try source.actualDigest(pace: pace) else { return .stopped }
-        return digest == row.digest ? .sound : .damaged("its file has digest \(digest)")
+        // One pass yields the digest and all states. Starting from the saved states would take as long, and a second
+        // pass after a mismatch.
+        var hasher = PieceHasher(row.digest.algorithm)
+        return try source.hash(0..<size, into: &hasher, pace: pace) ? hasher.result(for: row) : .stopped
     }
 
     private func checkRecord(
@@ -120,7 +125,7 @@ struct BlobChecker: Sendable {
         let record = try blobReader.packFiles.bytesIfThere(location)
         if let record {
             if !pace(record.count) { return .stopped }
-            if let (digest, _) = PackRecord.decode(record), digest == row.digest { return .sound }
+            if let (digest, _) = PackRecord.decode(record), digest == row.digest { return .sound() }
         }
         // The pack may have been compacted in the meantime.
         guard try connection.record(id) == location else { return .changed }
@@ -138,11 +143,11 @@ struct BlobChecker: Sendable {
         }
         // After an index rebuild, only the digest proves that the recipe's chunk numbers are right.
         if !recompresses, reader.recipe.compression != nil, try connection.rebuilt() == nil {
-            return try reader.open.eachPart { pace($0.count) } ? .sound : .stopped
+            return try reader.open.eachPart { pace($0.count) } ? .sound() : .stopped
         }
         guard let digest = try reader.digest(pace: pace) else { return .stopped }
         return digest == row.digest
-            ? .sound
+            ? .sound()
             : .damaged("rebuilding the deduplicated blob produced different data, with the digest \(digest)")
     }
 }

@@ -60,7 +60,8 @@ final class FileVerifier: Sendable {
 
     private func pieces(of row: BlobRow, _ file: OpenFile, _ version: UInt32) async throws -> VerifiedPieces?
     {
-        let (modified, now) = (file.modified, environment.clock.milliseconds())
+        let modified = file.modified
+        let now = environment.clock.milliseconds()
         let isValid = { (pieces: VerifiedPieces) in
             pieces.modified == modified && pieces.version == version
                 && (0..<VerifiedFile.lifetime).contains(now - pieces.began)
@@ -102,22 +103,22 @@ final class FileVerifier: Sendable {
     {
         let object = StoredObject(digest: row.digest, size: row.size, body: .file(file))
         // Another verification may have finished since the caller's lookup.
-        if cache.verifiedRecently(object, file) != nil { return .sound }
+        if cache.verifiedRecently(object, file) != nil { return .sound() }
         let modified = file.modified
-        let what: String
+        let result: BlobCheckResult
         do {
-            let hasher = try await hash(
-                FileBlobSource(digest: row.digest, size: row.size, file: file, files: environment.files))
-            let found = hasher.finalize()
-            if found == row.digest {
-                if let states = hasher.states(size: row.size) { Task { try? await save(states, of: row) } }
-                cache.fill(cache.cached(object, modified: modified), version: version)
-                return .sound
-            }
-            what = "its file has digest \(found)"
+            result = try await hash(
+                FileBlobSource(digest: row.digest, size: row.size, file: file, files: environment.files)
+            ).result(for: row)
         } catch StoreError.damaged(_, let reason) {
-            what = reason
+            result = .damaged(reason)
         }
+        if case .sound(let states) = result {
+            // The readers do not wait for the commit.
+            if let states { Task { await index.repair(states, of: row) } }
+            cache.fill(cache.cached(object, modified: modified), version: version)
+        }
+        guard case .damaged(let what) = result else { return result }
         // The blob may have been removed and stored again in the meantime.
         let now = try await index.readers.read { try $0.blob(row.digest) }
         guard let now, now.id == row.id, now.location == .file else { return .changed }
@@ -128,17 +129,6 @@ final class FileVerifier: Sendable {
         if isReplaced == true { return .changed }
         try await blobWriter.dropDamaged(row.digest, what)
         return .damaged(what)
-    }
-
-    /// Adds the states of a blob that an earlier release stored, or replaces corrupt ones. If that fails, the next
-    /// verification reads the whole file and tries again.
-    private func save(_ states: PieceStates, of row: BlobRow) async throws {
-        guard states.ends.count > 1, try await index.readers.read({ try $0.pieceStates(of: row) }) != states
-        else { return }
-        try await index.writer.transaction { stage in
-            guard let blob = try stage.connection.blob(row.digest)?.id else { return }
-            try stage.connection.setPieceStates(states, ofBlob: blob)
-        }
     }
 
     private func hash(_ source: FileBlobSource) async throws -> PieceHasher {

@@ -32,8 +32,12 @@ public struct VerifyReport: Sendable, Equatable {
     public var isComplete = true
 }
 
-/// Verifies all stored blobs and removes those that no longer match their digest.
+/// Verifies all stored blobs and removes those that no longer match their digest. It also repairs the `PieceStates` of
+/// intact files.
 struct Scrubber: Sendable {
+    /// The background scrub rests this long between passes, and skips the blobs that were stored within this time.
+    static let period = Duration.seconds(3600)
+
     let environment: StoreEnvironment
     let index: StoreIndex
     let blobWriter: BlobWriter
@@ -43,10 +47,11 @@ struct Scrubber: Sendable {
 
     /// - Parameters:
     ///   - after: the row after which to start; 0 starts at the beginning.
+    ///   - skipsNew: whether to omit the blobs that were verified when they were stored, less than `period` ago.
     ///   - pace: receives the size of each read; returning false stops the scrub.
     ///   - progress: called after each blob with the progress and the blob's row.
     func walk(
-        after: Int64 = 0, pace: @escaping @Sendable (Int) -> Bool,
+        after: Int64 = 0, skipsNew: Bool = false, pace: @escaping @Sendable (Int) -> Bool,
         progress: @Sendable (VerifyProgress, Int64) async -> Void
     ) async throws -> VerifyReport {
         let (total, rebuilt) = try await index.readers.read { (try $0.totals("blobs"), try $0.rebuilt()) }
@@ -63,7 +68,7 @@ struct Scrubber: Sendable {
                 return report
             }
             row = last.id
-            var unchecked = rows[...]
+            var unchecked = (skipsNew ? try await due(among: rows) : rows)[...]
             while !unchecked.isEmpty {
                 let next = unchecked
                 let findings = try await thread.run { try checker.check(next, pace: pace) }
@@ -76,6 +81,7 @@ struct Scrubber: Sendable {
                     case .damaged(let what):
                         report.damaged.append(.init(digest: row.digest, what: what))
                         try await drop(row.digest, because: what)
+                    case .sound(let states?): await index.repair(states, of: row)
                     case .sound, .changed: break
                     }
                     report.blobs += 1
@@ -87,6 +93,15 @@ struct Scrubber: Sendable {
                 }
             }
         }
+    }
+
+    private func due(among rows: [BlobRow]) async throws -> [BlobRow] {
+        // A rebuild gives new rows to files that it has not read.
+        guard try await index.readers.read({ try $0.rebuilt() }) == nil else { return rows }
+        let now = environment.clock.milliseconds()
+        let period = Self.period.components.seconds * 1000
+        // A crash can set the store's clock back.
+        return rows.filter { $0.created <= now - period || $0.created >= now + period }
     }
 
     private func drop(_ digest: Digest, because what: String) async throws {

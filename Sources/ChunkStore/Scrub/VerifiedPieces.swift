@@ -18,7 +18,10 @@ final class VerifiedPieces: Sendable {
     private let progress = Mutex(Progress())
 
     init(_ states: PieceStates, modified: Int64?, version: UInt32, began: Int64) {
-        (self.states, self.modified, self.version, self.began) = (states, modified, version, began)
+        self.states = states
+        self.modified = modified
+        self.version = version
+        self.began = began
     }
 
     var isComplete: Bool { progress.withLock { $0.intact.count == states.ends.count } }
@@ -43,7 +46,8 @@ final class VerifiedPieces: Sendable {
     }
 
     private func verify(_ piece: Int, of source: FileBlobSource, on workers: BlockingPool) async -> Bool {
-        let (range, states) = (PieceStates.range(of: piece, size: source.size), states)
+        let range = PieceStates.range(of: piece, size: source.size)
+        let states = states
         let isIntact = try? await workers.run {
             PieceStep(try source.read(range), at: range.lowerBound, from: states.start(of: piece))
                 .reaches(states.ends[piece])

@@ -184,7 +184,8 @@ package final class SpaceAccount: Sendable {
 
     /// Returns the usage above which eviction starts. Blocks.
     func highLevel() throws(StoreError) -> Int64 {
-        let (marks, limit) = (watermarks, try levels().limit)
+        let marks = watermarks
+        let limit = try levels().limit
         return marks.capacity == 0 ? limit : min(limit, Int64(marks.high * Double(marks.capacity)))
     }
 

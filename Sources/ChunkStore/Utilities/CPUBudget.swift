@@ -28,14 +28,13 @@ final class CPUBudget: Sendable {
     }
 
     /// Charges the CPU time that the calling thread has used since its last call.
-    /// - Parameter isFree: whether to charge nothing, because a client waits for the work.
     /// - Returns: how long the thread must wait.
-    func chargeThread(isFree: Bool, now: UInt64) -> UInt64 {
+    func chargeThread(now: UInt64) -> UInt64 {
         var time = timespec()
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
         let total = UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
         let before = state.withLock { $0.threads.updateValue(total, forKey: pthread_self()) } ?? total
-        return isFree ? 0 : charge(min(total - min(before, total), Self.longestStep), now: now)
+        return charge(min(total - min(before, total), Self.longestStep), now: now)
     }
 
     /// Returns how long to wait after using this much CPU time.

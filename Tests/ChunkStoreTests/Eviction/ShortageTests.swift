@@ -1,4 +1,6 @@
+import ServerTesting
 import Support
+import Synchronization
 import Testing
 
 @testable import ChunkStore
@@ -14,11 +16,12 @@ struct ShortageTests {
     private struct Builds {
         let directory = TestDirectory()
         let time = TestClock()
+        let disk = StuckDisk()
         let store: ChunkStore
         var digests: [Digest] = []
 
         init() async throws {
-            store = try await directory.open(files: NoSyncFileSystem(), clock: time.clock) {
+            store = try await directory.open(files: disk, clock: time.clock) {
                 ($0.smallObjectLimit, $0.lowWater) = (1024, 0.3)
             }
             for (number, layer) in ShortageTests.layers.enumerated() {
@@ -113,16 +116,70 @@ struct ShortageTests {
         await builds.store.close()
     }
 
+    @Test func aBlobThatIsPinnedOrReadDuringItsBatchStaysWhole() async throws {
+        let builds = try await Builds()
+        let store = builds.store
+        for digest in builds.digests { try await store.indexChunks(digest) }
+        builds.time.advance(Self.month)
+        try builds.limit(to: Self.size * 6)
+        builds.disk.hold(builds.digests[0].hex)
+        let batch = Task { try await store.maintenance.evictor.deduplicateUnused() }
+        try await builds.disk.reached()
+        try await store.pin("build/1")
+        store.touch(builds.digests[2])
+        builds.disk.release()
+        try await batch.value
+        for (digest, location) in zip(builds.digests, [BlobLocation.recipe, .file, .file, .recipe]) {
+            #expect(try await store.location(digest) == location)
+        }
+        await store.close()
+    }
+
+    @Test func aVictimIsDeduplicatedWhileOtherBlobsAreIndexed() async throws {
+        let builds = try await Builds()
+        let store = builds.store
+        for digest in builds.digests { try await store.indexChunks(digest) }
+        _ = try await store.deduplicate(builds.digests[0])
+        let evictor = store.maintenance.evictor
+        let starts = Atomic(0)
+        async let indexing: Void = evictor.selective.turns.runInterruptibly { pace -> Bool? in
+            guard starts.add(1, ordering: .relaxed).newValue == 1 else { return true }
+            try await evictor.selective.thread.run { while pace(0) {} }
+            return nil
+        }
+        try await waitUntil { starts.load(ordering: .relaxed) == 1 }
+        let victim = try #require(
+            try await store.index.readers.read { try $0.blob(Digest(of: Self.layers[1])) })
+        #expect(try await evictor.deduplicateInstead(victim, isPaced: false))
+        await store.close()
+        try await indexing
+        let count = starts.load(ordering: .relaxed)
+        #expect(count > 1)
+    }
+
+    @Test func rehydrationLeavesTheSpaceOfAPendingRelease() async throws {
+        let builds = try await Builds()
+        let store = builds.store
+        _ = try await store.deduplicate(builds.digests[0])
+        try await store.pin("build/*")
+        try builds.limit(to: Self.size * 7)
+        store.expectPinned(bytes: Self.size * 5 / 2, for: "release")
+        #expect(try await builds.deduplicated() == [0])
+        store.expectPinned(bytes: Self.size / 2, for: "release")
+        builds.time.advance(.seconds(600))
+        #expect(try await builds.deduplicated() == [])
+        await store.close()
+    }
+
     @Test func scrubFindsACorruptChunkWithoutRecompressing() async throws {
         let builds = try await Builds()
         let store = builds.store
         _ = try await store.deduplicate(builds.digests[0])
-        let scrubber = store.maintenance.scrubber(on: store.environment.pool, recompresses: false)
-        #expect(try await scrubber.walk(pace: { _ in true }, progress: { _, _ in }).damaged.isEmpty)
+        #expect(try await store.scrub().damaged.isEmpty)
         let pack = builds.directory.path + "/packs/" + builds.directory.files(below: "packs")[0]
         try flipBit(in: pack, at: 20_000)
         // The reader of the chunk may remove the blob before the scrub can report it.
-        _ = try await scrubber.walk(pace: { _ in true }, progress: { _, _ in })
+        _ = try await store.scrub()
         #expect(try await store.location(builds.digests[0]) == nil)
         await store.close()
     }

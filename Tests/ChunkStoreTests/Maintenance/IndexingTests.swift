@@ -61,6 +61,32 @@ struct IndexingTests {
         #expect(budget.charge(31 * second, now: 1000 * second) == 2 * second)
     }
 
+    @Test func workThatDoesNotWaitIsStillCharged() async {
+        let budget = CPUBudget(cores: 0.001, burst: .zero)
+        let throttle = Throttle(budget: budget)
+        let start = monotonicNanoseconds()
+        let hour: UInt64 = 3_600_000_000_000
+        _ = budget.charge(hour / 1000, now: start)
+        let before = budget.charge(0, now: start)
+        await throttle.hurrying { await Thread.run { for _ in 0..<10_000 { _ = throttle.spend(0) } } }
+        let afterHurry = budget.charge(0, now: start)
+        await Thread.run { for _ in 0..<10_000 { _ = throttle.spend(0, skipsWait: { true }) } }
+        #expect(before < afterHurry && afterHurry < budget.charge(0, now: start))
+    }
+
+    @Test(arguments: [12, 24])
+    func findsAnInnerStreamAtBothEndsOfABuffer(length: Int) throws {
+        let header = try #require(CompressionHeader(ofFile: [0x7f, 0x45, 0x4c, 0x46, UInt8(length / 12), 1]))
+        let padding = [UInt8](repeating: 0, count: length / 3 - 4)
+        let fields: [[UInt8]] = [[1, 0, 0, 0], [0, 0, 1, 0], [1, 0, 0, 0]]
+        let section: [UInt8] = Array(fields.joined(separator: padding)) + padding + [0x78, 0x9c]
+        let decoys = [UInt8](repeating: 0x78, count: 50)
+        #expect(section.withUnsafeBytes(header.firstStream) == length)
+        #expect((decoys + section).withUnsafeBytes(header.firstStream) == 50 + length)
+        #expect((decoys + section.dropLast()).withUnsafeBytes(header.firstStream) == nil)
+        #expect(section.dropFirst().withUnsafeBytes(header.firstStream) == nil)
+    }
+
     @Test func theWorkOfOneThrottleDelaysAnother() async {
         let budget = CPUBudget(cores: 0.01, burst: .zero)
         let (indexing, scrub) = (Throttle(budget: budget), Throttle(budget: budget, rate: 1 << 30))

@@ -16,6 +16,28 @@ struct SoleCopyTests {
         func isSoleCopy(_ digest: Digest) -> Bool { !hasReplicas.withLock { $0 } }
     }
 
+    @Test func aShortageDeduplicatesInTheRoundAfterAReplicaAppears() async throws {
+        let directory = TestDirectory()
+        let time = TestClock()
+        let hosted = Hosted()
+        let versions = TestZip.family(versions: 3, files: 40, changed: 1, seed: 7)
+        let store = try await directory.open(files: NoSyncFileSystem(), clock: time.clock) {
+            $0.smallObjectLimit = 1024
+            $0.capacity = Int64(versions[0].count) * 10
+            $0.lowWater = 0.1
+        }
+        store.protect(hosted)
+        for version in versions { try await store.publish(version) }
+        time.advance(.seconds(30 * 86_400))
+        await store.keepUp()
+        #expect(try await store.location(Digest(of: versions[0])) == .file)
+        hosted.hasReplicas.withLock { $0 = true }
+        time.advance(.seconds(60))
+        await store.keepUp()
+        #expect(try await store.location(Digest(of: versions[0])) == .recipe)
+        await store.close()
+    }
+
     @Test func deduplicatesOnlyWhileAReplicaExists() async throws {
         let (directory, time, hosted) = (TestDirectory(), TestClock(), Hosted())
         let store = try await directory.open(files: NoSyncFileSystem(), clock: time.clock) {

@@ -1,4 +1,5 @@
 import Foundation
+import ServerTesting
 import Support
 import Testing
 
@@ -44,10 +45,7 @@ import Testing
     }
 
     private func waitForStates(in store: ChunkStore) async throws {
-        for _ in 0..<6000 where try await store.pieceStates(of: Self.digest) != states() {
-            try await Task.sleep(for: .milliseconds(10))
-        }
-        #expect(try await store.pieceStates(of: Self.digest) == states())
+        try await waitUntil { try await store.pieceStates(of: Self.digest) == states() }
     }
 
     private func write(_ piece: Int, of body: [UInt8] = bytes, to ingest: Ingest) async throws {
@@ -129,12 +127,14 @@ import Testing
     @Test func aCorruptPieceIsNotAllowedAndRemovesTheBlob() async throws {
         let store = try await reopened()
         try rot(path, at: 1_500_000)
+        // The file's time must differ from that of its replacement.
+        try FileManager.default.setAttributes(
+            [.modificationDate: Date(timeIntervalSince1970: 1)], ofItemAtPath: path)
         let pending = try await verification(in: store)
         #expect(await pending.allows(0..<100))
         #expect(await !pending.allows(1_100_000..<1_100_001))
         #expect(try await store.bytes(Self.digest) == nil)
         // A slow reader of the corrupt file does not condemn its replacement.
-        try await Task.sleep(for: .milliseconds(20))
         try await store.publish(Self.bytes)
         #expect(await !pending.passes())
         #expect(try await store.bytes(Self.digest) == Self.bytes)
@@ -150,6 +150,22 @@ import Testing
         #expect(try await verification(in: store).allows(0..<100))
         try await waitForStates(in: store)
         #expect(try await store.bytes(Self.digest) == Self.bytes)
+        await store.close()
+    }
+
+    @Test(arguments: [false, true])
+    func theScrubRepairsStatesInOnePass(areMissing: Bool) async throws {
+        let wrong = PieceStates(ends: [[UInt8](repeating: 1, count: 32)] + (try states().ends.dropFirst()))
+        let store = try await reopened { connection in
+            try connection.setPieceStates(wrong, ofBlob: try #require(try connection.blob(Self.digest)).id)
+            if areMissing { try connection.run("DELETE FROM piece_states") }
+        }
+        let before = files.bytesRead
+        #expect(try await store.scrub().damaged.isEmpty)
+        #expect((Self.size..<Self.size + 200_000).contains(files.bytesRead - before))
+        #expect(try await store.pieceStates(of: Self.digest) == states())
+        try rot(path, at: 1_500_000)
+        #expect(try await store.scrub().damaged.map(\.digest) == [Self.digest])
         await store.close()
     }
 

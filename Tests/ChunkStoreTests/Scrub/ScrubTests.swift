@@ -117,11 +117,13 @@ struct ScrubTests {
 
     @Test func backgroundScrubFindsCorruption() async throws {
         let directory = TestDirectory()
-        let store = try await directory.open()
+        let time = TestClock()
+        let store = try await directory.open(clock: time.clock)
         let digest = try await store.publish(randomBytes(200_000, seed: 5), ["go/bad@v1.zip"])
+        time.advance(.seconds(3600))
         await store.close()
         try flipBit(in: directory.path + "/blobs/sha256/\(digest.hex.prefix(2))/\(digest.hex)", at: 77_777)
-        let again = try await directory.open {
+        let again = try await directory.open(clock: time.clock) {
             $0.maintenance.isEnabled = true
             $0.maintenance.interval = .milliseconds(20)
         }
@@ -131,6 +133,36 @@ struct ScrubTests {
         if try await again.reference(name) != nil { await dropped.wait() }
         #expect(try await again.reference(name) == nil)
         await again.close()
+    }
+
+    @Test func newContentIsDueAfterAnHourAlsoAcrossARestart() async throws {
+        let directory = TestDirectory()
+        let time = TestClock()
+        var store = try await directory.open(clock: time.clock)
+        try await store.publish(randomBytes(200_000, seed: 1))
+        time.advance(.seconds(3000))
+        try await store.publish(randomBytes(300_000, seed: 2))
+        await store.close()
+        store = try await directory.open(clock: time.clock)
+        #expect(try await store.scrub(skipsNew: true).bytes == 0)
+        #expect(try await store.verify().bytes == 500_000)
+        time.advance(.seconds(600))
+        #expect(try await store.scrub(skipsNew: true).bytes == 200_000)
+        time.advance(.seconds(3000))
+        #expect(try await store.scrub(skipsNew: true).bytes == 500_000)
+        await store.close()
+    }
+
+    @Test func allContentIsDueAfterAnIndexRebuild() async throws {
+        let directory = TestDirectory()
+        var store = try await directory.open()
+        try await store.publish(randomBytes(200_000, seed: 1))
+        await store.close()
+        try FileManager.default.removeItem(atPath: directory.path + "/index.sqlite")
+        store = try await directory.open()
+        #expect(try await store.scrub(skipsNew: true).bytes == 200_000)
+        #expect(try await store.scrub(skipsNew: true).bytes == 0)
+        await store.close()
     }
 
     @Test(arguments: [Harm.flippedBit, .cutShort, .unreadable])

@@ -27,6 +27,12 @@ extension ChunkStore {
         await maintenance.round()
     }
 
+    /// Runs one pass of the scrub now, without its limits.
+    func scrub(skipsNew: Bool = false) async throws -> VerifyReport {
+        try await maintenance.scrubber(on: environment.pool, recompresses: false)
+            .walk(skipsNew: skipsNew, pace: { _ in true }, progress: { _, _ in })
+    }
+
     /// Tries to free `bytes`, as a write does when it runs out of space.
     func reclaimSpace(for bytes: Int64) async -> Bool {
         await maintenance.evictor.reclaimSpace(for: bytes)

@@ -19,7 +19,8 @@ package struct LayerChunker: Chunker {
     ///   - byteLimit: the most memory that the plan may take. Each file adds its header and padding.
     ///   - hashes: whether the plan gets the IDs of the chunks.
     package init(byteLimit: Int = .max, hashes: Bool = false) {
-        (self.byteLimit, self.hashes) = (byteLimit, hashes)
+        self.byteLimit = byteLimit
+        self.hashes = hashes
     }
 
     package func plan(_ source: some BlobSource, shouldStop: () -> Bool) throws -> ChunkPlan {

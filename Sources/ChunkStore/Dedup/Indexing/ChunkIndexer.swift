@@ -53,16 +53,14 @@ final class ChunkIndexer: Sendable {
         try await thread.run { try self.indexHere(digest, pace: pace) }
     }
 
-    /// Returns how many bytes a blob shares with other indexed blobs, scaled to the compressed size for a
-    /// layer. Returns nil if the blob's chunks are not indexed.
-    func shared(of blob: BlobRow) async throws -> Int64? {
-        try await thread.run {
-            try self.withDatabase { derived in
-                guard try derived.indexingOutcome(of: blob.digest) == .cut else { return nil }
-                let (shared, all) = (try derived.shared(of: blob.digest), try derived.length(of: blob.digest))
-                return all > blob.size ? Int64(Double(shared) / Double(all) * Double(blob.size)) : shared
-            }
-        }
+    /// Returns nil if the blob's chunks are not indexed.
+    func sharing(of blob: BlobRow) async throws -> ChunkSharing? {
+        try await thread.run { try self.withDatabase { try ChunkSharing(of: blob, in: $0) } }
+    }
+
+    /// Like `sharing`, but does not wait for the blob that is being indexed. Blocks; callable on any thread.
+    func sharingHere(of blob: BlobRow) -> ChunkSharing? {
+        hints(or: nil) { try ChunkSharing(of: blob, in: $0) }
     }
 
     /// Returns the most similar blobs first, each with the fraction of this blob that it shares.

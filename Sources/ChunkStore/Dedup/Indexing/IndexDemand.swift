@@ -24,7 +24,9 @@ final class IndexDemand: Sendable {
     private let state = Mutex(State())
 
     init(environment: StoreEnvironment, index: StoreIndex, space: SpaceAccount) {
-        (self.environment, self.index, self.space) = (environment, index, space)
+        self.environment = environment
+        self.index = index
+        self.space = space
     }
 
     func setSlowLink(_ exists: @escaping @Sendable () -> Bool) { state.withLock { $0.hasSlowLink = exists } }
@@ -60,8 +62,9 @@ final class IndexDemand: Sendable {
                 if state.lastUse == 0 { state.lastUse = saved }
             }
         }
-        let (time, isSaved) = state.withLock { ($0.lastUse, $0.lastUse == $0.saved) }
-        if isSaved { return time }
+        let known = state.withLock { $0 }
+        let time = known.lastUse
+        if time == known.saved { return time }
         // After a failure, the next call tries again.
         let written: Void? = try? await index.writer.transaction { stage -> Void in
             try stage.connection.run(

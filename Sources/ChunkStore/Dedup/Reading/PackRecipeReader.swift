@@ -37,8 +37,11 @@ final class PackRecipeReader: RecipeReader {
 
     /// Creates a reader that shares the open packs of `other`, and the runs that it is recompressing.
     init(sharing other: PackRecipeReader) {
-        (recipe, chunkReader, open) = (other.recipe, other.chunkReader, other.open)
-        (uncompressed, packed) = (other.uncompressed, other.packed)
+        recipe = other.recipe
+        chunkReader = other.chunkReader
+        open = other.open
+        uncompressed = other.uncompressed
+        packed = other.packed
     }
 
     /// Makes the first `read` start or join the blob's rehydration. Opening alone, as for a HEAD request, starts none.
@@ -65,7 +68,8 @@ final class PackRecipeReader: RecipeReader {
     }
 
     func read(_ range: Range<Int64>) async throws -> [UInt8] {
-        let (environment, rehydration) = (chunkReader.environment, joinRehydration())
+        let environment = chunkReader.environment
+        let rehydration = joinRehydration()
         if let file = rehydration?.file(containing: range),
             let bytes = try? await environment.pool.run({ try environment.files.read(range, of: file) }),
             bytes.count == range.count

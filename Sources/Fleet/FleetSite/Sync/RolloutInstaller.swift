@@ -35,6 +35,8 @@ struct RolloutInstaller {
     var fetcher: RevisionFetcher?
     /// The WAN traffic during the last `survey` step, which fetches the manifests and attachments.
     var surveyBytes: Int64 = 0
+    /// Whether the plan has asked for the space that `parts` need.
+    private var hasMeasuredSpace = false
 
     /// - Parameter report: gets the progress of a download.
     init(
@@ -73,6 +75,19 @@ struct RolloutInstaller {
 
     /// Runs one attempt, and returns its result.
     mutating func run(_ plan: some RolloutPlan) async throws(CancellationError) -> Result {
+        let attempt = try await runMakingSpace(plan)
+        let isPending = hasMeasuredSpace && !Self.lacksSpace(attempt.progress)
+        expect(isPending ? parts : nil, of: plan)
+        return attempt
+    }
+
+    /// Tells the store how much of a new revision has yet to arrive. The upkeep of installed revisions, which runs
+    /// meanwhile, must not replace that.
+    private func expect(_ parts: Prefetcher.Survey?, of plan: any RolloutPlan) {
+        if plan is SitePlan { store.expectPinned(bytes: parts?.neededBytes ?? 0, for: name) }
+    }
+
+    private mutating func runMakingSpace(_ plan: some RolloutPlan) async throws(CancellationError) -> Result {
         let attempt = try await runSteps(of: plan)
         guard Self.lacksSpace(attempt.progress), let needed = parts?.neededBytes else { return attempt }
         // Nothing else makes the revision fit. If this fails too, the lack of space is what the operator must know.
@@ -156,7 +171,10 @@ struct RolloutInstaller {
             let before = environment.node.link.total
             defer { surveyBytes = Int64(environment.node.link.total - before) }
             return .survey(try await survey(revision, plan))
-        case .measureSpace: return .space(try await space())
+        case .measureSpace:
+            hasMeasuredSpace = true
+            expect(parts, of: plan)
+            return .space(try await space())
         case .measureGains(let groups, let revision):
             return .gains(try await rolloutStore.gains(ofGivingUp: groups, for: revision))
         case .giveUp(let revisions): try await rolloutStore.giveUp(revisions)
