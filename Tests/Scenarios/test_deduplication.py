@@ -7,7 +7,14 @@ from pathlib import Path
 from harness import wait_until
 from layer_updates import APP, build, metric, program
 from rollouts import RolloutScenario, hours
-from test_originals import HOSTED, Originals, blob_file, deduplicated, stop_and_age, wait_until_deduplicated
+from test_originals import (
+    HOSTED,
+    Originals,
+    blob_file,
+    deduplicated,
+    stop_and_age,
+    wait_until_deduplicated,
+)
 from upstreams import Image
 
 
