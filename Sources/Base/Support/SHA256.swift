@@ -19,7 +19,8 @@ public struct SHA256: Sendable {
             Self.convertByteOrder(words)
         }
         let bits = UInt64(count) << 3
-        (state.Nl, state.Nh) = (UInt32(truncatingIfNeeded: bits), UInt32(bits >> 32))
+        state.Nl = UInt32(truncatingIfNeeded: bits)
+        state.Nh = UInt32(bits >> 32)
     }
 
     /// The intermediate hash value after the last complete block, as big-endian words.

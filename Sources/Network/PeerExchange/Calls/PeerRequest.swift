@@ -107,7 +107,8 @@ package enum PeerRequest: Hashable, Sendable {
             let request = try ContentRequest(from: &reader)
             let knownBytes: Int64 = try reader.read()
             guard knownBytes >= 0 else { throw .malformed("negative byte count") }
-            let (knownPieces, timeout) = (Int(try reader.read(UInt32.self)), try reader.read(UInt32.self))
+            let knownPieces = Int(try reader.read(UInt32.self))
+            let timeout = try reader.read(UInt32.self)
             let flags: UInt8 = try reader.read()
             return .find(
                 request, knownBytes: knownBytes, knownPieces: knownPieces, timeout: timeout,

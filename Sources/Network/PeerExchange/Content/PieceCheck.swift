@@ -13,11 +13,14 @@ struct PieceCheck {
     init(_ bytes: [UInt8], at offset: Int64, against checksum: [UInt8]) {
         guard checksum.count == 2 * PieceList.digestByteCount else {
             let digest = SHA256.hash(bytes)
-            (isRight, actual, step) = (digest == checksum, digest, nil)
+            isRight = digest == checksum
+            actual = digest
+            step = nil
             return
         }
         let made = PieceStep(bytes, at: offset, from: Array(checksum.prefix(PieceList.digestByteCount)))
         isRight = made.reaches(Array(checksum.suffix(PieceList.digestByteCount)))
-        (actual, step) = (made.digest, made)
+        actual = made.digest
+        step = made
     }
 }

@@ -32,7 +32,10 @@ package struct PieceList: Hashable, Sendable {
     private var chain = [UInt8](repeating: 0, count: 32)
 
     package init(transfer: TransferKey, size: Int64, signer: NodeID, kind: Kind = .hashes) {
-        (self.transfer, self.size, self.signer, self.kind) = (transfer, size, signer, kind)
+        self.transfer = transfer
+        self.size = size
+        self.signer = signer
+        self.kind = kind
     }
 
     package static func pieceCount(of size: Int64) -> Int { PieceStates.pieceCount(of: size) }
@@ -102,7 +105,10 @@ package struct PieceList: Hashable, Sendable {
             transfer: TransferKey, size: Int64, signer: NodeID, kind: Kind, first: Int, digests: [[UInt8]],
             signature: [UInt8]
         ) {
-            (self.transfer, self.size, self.signer, self.kind) = (transfer, size, signer, kind)
+            self.transfer = transfer
+            self.size = size
+            self.signer = signer
+            self.kind = kind
             (self.first, self.digests, self.signature) = (first, digests, signature)
         }
 
