@@ -226,7 +226,14 @@ final class Evictor: SpaceReclaimer {
                 if victim.location == .file, try await deduplicateInstead(victim, isPaced: isPaced) {
                     continue
                 }
-                _ = try await drop(victim, pins: now)
+                // An attempt to deduplicate can take minutes, in which the victim may be opened or pinned.
+                let current = try await self.pins(since: now)
+                pins = current
+                if isBusy(victim.digest, sparesBases: sparesBases) {
+                    state.withLock { $0.policy.insert(Self.candidate(victim, size: victim.size)) }
+                } else {
+                    _ = try await drop(victim, pins: current)
+                }
             }
         }
         return false

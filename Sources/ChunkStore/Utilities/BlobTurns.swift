@@ -17,7 +17,8 @@ final class BlobTurns: Sendable {
         try await rewriting.locked { try await turn.locked(body) }
     }
 
-    /// Runs work that stops when its `pace` returns false. After an interruption, it starts again in a later turn.
+    /// Runs work that stops when its `pace` returns false. After an interruption, it starts again in a later turn,
+    /// in which it cannot be interrupted. Frequent evictions would otherwise keep it from ever finishing.
     /// - Parameter body: returns nil if it has no result, as when it was stopped.
     func runInterruptibly<Result: Sendable>(
         _ body: (_ pace: @escaping @Sendable (Int) -> Bool) async throws -> Result?
@@ -25,10 +26,9 @@ final class BlobTurns: Sendable {
         let pace: @Sendable (Int) -> Bool = { [self] bytes in
             throttle.spend(bytes) { isInterrupted } && !isInterrupted
         }
-        var isPending = true
-        while isPending, !throttle.isStopped {
-            isPending = try await turn.locked { try await body(pace) == nil && isInterrupted }
-        }
+        guard !throttle.isStopped else { return }
+        let isPending = try await turn.locked { try await body(pace) == nil && isInterrupted }
+        if isPending, !throttle.isStopped { _ = try await run { try await body(pace) } }
     }
 
     /// Runs `body` in place of interruptible work.

@@ -17,12 +17,18 @@ final class CPUBudget: Sendable {
     /// A shorter wait is left to the next call, which saves wake-ups.
     private static let shortestWait: UInt64 = 50_000_000
 
+    private let longestDebt: UInt64
     private let state: Mutex<State>
 
     /// - Parameters:
     ///   - cores: the long-term share of one core.
     ///   - burst: the idle time whose share may be used at once.
-    init(cores: Double = 0.5, burst: Duration = .seconds(60), now: UInt64 = monotonicNanoseconds()) {
+    ///   - longestDebt: work that does not wait is no longer charged once other work must wait this long.
+    init(
+        cores: Double = 0.5, burst: Duration = .seconds(60), longestDebt: Duration = .seconds(60),
+        now: UInt64 = monotonicNanoseconds()
+    ) {
+        self.longestDebt = longestDebt.nanoseconds
         let bucket = TokenBucket(rate: Int64(cores * 1e9), burst: burst, isFull: true, now: now)
         state = Mutex(State(bucket: bucket))
     }
@@ -39,7 +45,10 @@ final class CPUBudget: Sendable {
 
     /// Returns how long to wait after using this much CPU time.
     func charge(_ used: UInt64, now: UInt64) -> UInt64 {
-        let wait = state.withLock { $0.bucket.spend(Int(used), now: now) }
+        let wait = state.withLock { state in
+            let debt = state.bucket.spend(0, now: now)
+            return debt < longestDebt ? state.bucket.spend(Int(used), now: now) : debt
+        }
         return wait < Self.shortestWait ? 0 : wait
     }
 }

@@ -61,8 +61,15 @@ struct IndexingTests {
         #expect(budget.charge(31 * second, now: 1000 * second) == 2 * second)
     }
 
+    @Test func anHourOfUrgentWorkDelaysOtherWorkByAMinute() {
+        let second: UInt64 = 1_000_000_000
+        let budget = CPUBudget(now: 1000 * second)
+        let waits = (1000..<4600 as Range<UInt64>).map { budget.charge(second, now: $0 * second) }
+        #expect((60 * second...62 * second).contains(waits.max() ?? 0))
+    }
+
     @Test func workThatDoesNotWaitIsStillCharged() async {
-        let budget = CPUBudget(cores: 0.001, burst: .zero)
+        let budget = CPUBudget(cores: 0.001, burst: .zero, longestDebt: .seconds(86_400))
         let throttle = Throttle(budget: budget)
         let start = monotonicNanoseconds()
         let hour: UInt64 = 3_600_000_000_000
