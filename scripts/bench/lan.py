@@ -8,10 +8,11 @@ import shutil
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
-from . import after_pull, client, cpu, machine, servers
+from . import after_pull, client, cpu, memory_supply, servers
 from .hosted_push import cpu_seconds, peak_memory
 from .hosting import MANIFEST, Blob, Client
 from .local_nodes import (
@@ -88,9 +89,14 @@ class NeighborPulls:
         for case in "peak memory", "mapped files", "read for the last bytes":
             megabytes.add(case, OURS, found[OURS][case])
 
-    def prepare_machine(self) -> None:
+    def prepared_machine(self, source: Path | None = None) -> AbstractContextManager[None]:
+        """Brings the source into the page cache, and provides the memory for its copy."""
         os.sync()
-        machine.take_memory(4 * self.layer.size)
+        if source:
+            with source.open("rb") as file:
+                while file.read(1 << 20):
+                    pass
+        return memory_supply.supplied((4 if source else 2) * self.layer.size)
 
     def fetch(self, port: int, repository: str) -> float:
         """Returns the seconds in which a client downloads, verifies and stores the image, three blobs at a time as containerd does."""
@@ -108,13 +114,13 @@ class NeighborPulls:
             if f"sha256:{digest.hexdigest()}" != blob.digest:
                 raise Failed(f"{blob.digest} at port {port}: status {response.status}, or other bytes")
 
-        self.prepare_machine()
-        start = time.perf_counter()
-        if client.get(port, f"/v2/{repository}/manifests/{digest_of(self.image)}", headers={"Accept": MANIFEST})[2] != self.image.manifest:
-            raise Failed(f"port {port} did not serve the manifest")
-        with ThreadPoolExecutor(3) as pool:
-            list(pool.map(store, [self.image.config, *self.image.layers]))
-        return time.perf_counter() - start
+        with self.prepared_machine():
+            start = time.perf_counter()
+            if client.get(port, f"/v2/{repository}/manifests/{digest_of(self.image)}", headers={"Accept": MANIFEST})[2] != self.image.manifest:
+                raise Failed(f"port {port} did not serve the manifest")
+            with ThreadPoolExecutor(3) as pool:
+                list(pool.map(store, [self.image.config, *self.image.layers]))
+            return time.perf_counter() - start
 
     def through_nodes(self, number: int) -> Sample:
         sender, receiver = pair = self.pairs[number]
@@ -122,9 +128,9 @@ class NeighborPulls:
         self.origin.sent_bytes()
         sample = {"client": self.fetch(receiver.port, f"{REGISTRY}/{REPOSITORY}")}
         cpu.wait_until_idle(programs, cpu.AFTER_HITS)
-        self.prepare_machine()
-        meters = [ExtraCPU(node, idle) for node, idle in zip(pair, self.idle, strict=True)]
-        receiver.pull(self.large)
+        with self.prepared_machine(sender.file_of(self.layer)):
+            meters = [ExtraCPU(node, idle) for node, idle in zip(pair, self.idle, strict=True)]
+            receiver.pull(self.large)
         cpu.wait_until_idle(programs)
         sending, receiving = (meter.seconds() for meter in meters)
         if (sent := self.origin.sent_bytes()) > self.layer.size / 100:
@@ -161,9 +167,9 @@ class NeighborPulls:
             Program("floor", [self.floor, "receive", str(ports[1]), str(ports[0]), str(folder)]).wait_for_port(ports[1]) as receiver,
         ):
             seconds = self.fetch(ports[1], REPOSITORY)
-            self.prepare_machine()
-            before = {program: cpu_seconds([program]) for program in (sender, receiver)}
-            client.timed(ports[1], f"/v2/{REPOSITORY}/blobs/{self.layer.digest}", self.layer.size)
+            with self.prepared_machine(Path(str(self.layer.content))):
+                before = {program: cpu_seconds([program]) for program in (sender, receiver)}
+                client.timed(ports[1], f"/v2/{REPOSITORY}/blobs/{self.layer.digest}", self.layer.size)
             cpu.wait_until_idle([sender, receiver])
             sending, receiving = (cpu_seconds([program]) - used for program, used in before.items())
         shutil.rmtree(folder)
