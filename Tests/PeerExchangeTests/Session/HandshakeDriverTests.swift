@@ -86,11 +86,10 @@ import Testing
             }
             var (calling, answering) = (codec, finished.codec)
             #expect(welcome == .certifiedRecord(cardTwo))
-            let allocator = ByteBufferAllocator()
             var wire = ByteBuffer()
-            try calling.write(
-                ByteBuffer(string: "a call"), call: 3, isReply: false, to: &wire, allocator: allocator)
-            let fragment = try answering.read(&wire, allocator: allocator)
+            try calling.write(SessionMessage(Array("a call".utf8), call: 3, isReply: false), to: &wire)
+            var inbox = FrameInbox()
+            let fragment = try inbox.next(from: &wire).map { try answering.open($0) }
             #expect(fragment?.bytes == ByteBuffer(string: "a call") && fragment?.call == 3)
         }
     }
