@@ -65,7 +65,6 @@ final class SpeakingHandler: ChannelInboundHandler {
                 loop.execute { bound.value.0.say(answer, to: fragment.call, bound.value.1) }
             }
         }
-        inbox.discardReadBytes()
     }
 
     private func say(_ answer: Answer, to call: UInt32, _ context: ChannelHandlerContext) {
