@@ -141,7 +141,7 @@ let cache: [Target] = [
             "FetchPlanning", "PeerExchange", "PullThrough", "OCI", "GoModule", "OCIClient", "RegistryCore",
             "Logging", "NIOCore",
         ], compact),
-    library("CopyPlacement", [], optimized),
+    library("CopyPlacement", ["ChunkStore"], optimized),
     library(
         "ZoneCopies",
         [
@@ -492,7 +492,7 @@ let testSuites: [Target] = [
         ]),
     tests(
         "ZoneSimulationTests",
-        ["Support", "Gossip", "PeerExchange", "PullThrough", "CopyPlacement", "ZoneCopies", "ServerTesting"],
+        ["Support", "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "CopyPlacement", "ZoneCopies", "ServerTesting"],
         optimized),
     tests("DownloadSimulationTests", ["DownloadSimulation", "ServerTesting"]),
     tests("BandwidthTests", ["Support", "Bandwidth"]),

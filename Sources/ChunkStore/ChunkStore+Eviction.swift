@@ -11,7 +11,7 @@ extension ChunkStore {
         try await environment.pool.run { try self.space.levels() }
     }
 
-    /// Passes all evictable blobs to `body`, a page at a time.
+    /// Passes all evictable blobs to `body`, a page at a time. Small objects are omitted.
     package func forEachEvictable(_ body: ([EvictableBlob]) async -> Void) async throws {
         let pins = try await maintenance.evictor.pins()
         let keys = try await index.readers.read { connection in
@@ -23,9 +23,15 @@ extension ChunkStore {
         }
     }
 
-    /// Returns the blobs with these keys that are still evictable.
-    package func evictable(_ keys: [Int64]) async throws -> [EvictableBlob] {
-        try await maintenance.evictor.evictable(keys, pins: try await maintenance.evictor.pins())
+    /// Lets `body` look at the order of eviction. It must evict nothing.
+    package func previewEviction<Result: Sendable>(_ body: (EvictionRound) async throws -> Result) async throws
+        -> Result?
+    {
+        let evictor = maintenance.evictor
+        return try await evictor.gate.lockedIfFree {
+            try await evictor.learn()
+            return try await body(EvictionRound(evictor, target: .max, limit: .max))
+        }
     }
 
     /// Evicts down to the low watermark if usage exceeds the high one.
@@ -41,19 +47,16 @@ extension ChunkStore {
         return try await maintenance.evictor.evictUnused(needing: needed, toward: target)
     }
 
-    /// Lets `body` evict toward a usage of `target`, whatever the watermarks are. The store evicts nothing else.
-    /// - Returns: whether the target was reached.
-    package func evict(
-        toward target: Int64, choosing body: (EvictionRound) async throws -> Void
-    ) async throws -> Bool {
+    /// Lets `body` evict whatever the watermarks are. The store evicts nothing else.
+    /// - Parameter body: returns the usage that it needs.
+    package func evict(choosing body: (EvictionRound) async throws -> Int64) async throws {
         let evictor = maintenance.evictor
-        return try await evictor.throttle.hurrying {
+        try await evictor.throttle.hurrying {
             try await evictor.gate.locked {
-                guard try await evictor.canDelete() else { return false }
+                guard try await evictor.canDelete() else { return }
                 try await evictor.learn()
-                try await body(EvictionRound(evictor, target: target, limit: .max))
+                let target = try await body(EvictionRound(evictor, target: .max, limit: .max))
                 _ = try await evictor.packRewriter.rewritePacks(toFree: space.used - target)
-                return space.used <= target
             }
         }
     }

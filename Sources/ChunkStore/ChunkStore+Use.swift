@@ -43,6 +43,38 @@ extension ChunkStore {
         }
     }
 
+    /// Returns the zone's use of each blob, or nil for one that is not stored. The present is at time 0.
+    package func uses(ofBlobs digests: [Digest]) async throws -> [ContentUse?] {
+        await blobWriter.commitPendingWrites()
+        let ledger = maintenance.evictor.uses
+        let now = environment.clock.milliseconds()
+        return try await index.readers.read { connection in
+            try digests.map { try connection.blob($0).map { try ledger.use(of: $0, in: connection).shifted(by: -now) } }
+        }
+    }
+
+    /// Records the latest requests, and returns the use of what has been pulled through this node since the last call.
+    /// The present is at time 0.
+    package func takePulls() async throws -> [Digest: ContentUse] {
+        try await recordPulls()
+        let now = environment.clock.milliseconds()
+        return maintenance.evictor.uses.takePulls().mapValues { $0.shifted(by: -now) }
+    }
+
+    /// Makes the uses include the latest requests.
+    package func recordPulls() async throws {
+        await usage.flushTouches(isWritten: false)
+        try await maintenance.evictor.uses.update()
+    }
+
+    /// Adds what other nodes know about the use of blobs. The present is at time 0.
+    /// - Parameter areCopied: whether the blobs are about to arrive as copies, which is then no pull.
+    package func merge(uses: [Digest: ContentUse], areCopied: Bool = false) async throws {
+        guard !uses.isEmpty else { return }
+        let now = environment.clock.milliseconds()
+        try await maintenance.evictor.uses.merge(uses.mapValues { $0.shifted(by: now) }, areCopied: areCopied)
+    }
+
     /// Returns whether an age limit removes a name that has been unused for this long.
     package func isExpired(_ name: ReferenceName, idle: Duration) -> Bool {
         configuration.maxUnused.contains { idle >= $0.age && TextPattern($0.pattern).matches(name.text) }

@@ -82,6 +82,8 @@ public final class ChunkStore: Sendable {
         }
         for ingest in running { await ingest.park() }
         await flushTouches()
+        // The access times, which have just been written, stand in for uses that are lost.
+        try? await maintenance.evictor.uses.update(isWritten: true)
         do {
             try await index.writer.transaction { stage in
                 try stage.synchronizeUnlinks()

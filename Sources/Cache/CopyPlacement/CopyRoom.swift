@@ -1,20 +1,44 @@
-/// The bytes that a store can give to copies.
+package import ChunkStore
+
+/// What a store can give to copies.
 package struct CopyRoom: Hashable, Sendable {
+    /// The least valuable copy of a store. The time of its use is relative to that of the declaration.
+    package struct Victim: Hashable, Sendable {
+        package var use: ContentUse
+        package var standing: CopyStanding
+
+        package init(use: ContentUse, standing: CopyStanding) {
+            self.use = use
+            self.standing = standing
+        }
+    }
+
     /// The bytes that are free below the low watermark. It is negative while the store is above it.
     package var free: Int64
     /// The evictable bytes whose standing is `surplus`.
     package var surplus: Int64
     /// The evictable bytes whose standing is `secondary` or `primary`.
     package var duplicate: Int64
+    /// Nil if the store has nothing to evict, is far from full, or runs release 0.6.0.
+    package var victim: Victim?
 
-    package init(free: Int64, surplus: Int64, duplicate: Int64) {
+    package init(free: Int64, surplus: Int64, duplicate: Int64, victim: Victim? = nil) {
         self.free = free
         self.surplus = surplus
         self.duplicate = duplicate
+        self.victim = victim
     }
 
-    /// Returns whether a copy fits if the store evicts content up to the given standing.
-    package func fits(_ size: Int64, displacing standing: CopyStanding) -> Bool {
-        size <= free + surplus + (standing > .surplus ? duplicate : 0)
+    /// Returns the value of the next copy that the store would give up.
+    package func floor(by rule: ValueRule) -> CopyValue? {
+        victim.map { rule.value(of: $0.use, as: $0.standing, at: 0) }
+    }
+
+    /// Returns whether it is worth offering a copy. The store itself decides.
+    /// - Parameter isNew: whether the item has just entered the zone, or is about to leave it.
+    package func mayTake(_ size: Int64, of value: CopyValue, by rule: ValueRule, isNew: Bool) -> Bool {
+        if size <= free { return true }
+        guard let floor = floor(by: rule) else { return size <= free + surplus + (isNew ? duplicate : 0) }
+        return value.displaces(floor)
     }
 }

@@ -1,3 +1,5 @@
+package import ChunkStore
+
 /// Decides where a zone keeps the copies of an item, and which copies it can spare (Sources/Cache/copies.md).
 /// It is a pure value without a clock, store or network. An item is identified by its inventory ID.
 package struct CopyRule: Hashable, Sendable {
@@ -30,26 +32,27 @@ package struct CopyRule: Hashable, Sendable {
     /// Returns how many copies the zone lacks of an item that this node and `holders` others have.
     package func missingCopies(besideHolders holders: Int) -> Int { max(copies - 1 - holders, 0) }
 
-    /// Returns the highest standing that a store may evict to receive a copy.
-    ///
-    /// The first copy of new content may displace a duplicate of older content. A copy that replaces a lost
-    /// one may not, because the displaced duplicate would be replaced in turn, and copying would never end.
-    package static func displaceable(byNewContent isNew: Bool) -> CopyStanding { isNew ? .primary : .surplus }
-
-    /// Returns the members to which an item is offered, in order, until enough of them have taken it. Those
-    /// that have room without losing a needed copy come first.
+    /// Returns the members to which an item is offered, in order, until enough of them have taken it: steady members
+    /// first, then those with free space, then those that would lose the least.
     /// - Parameters:
-    ///   - isNew: whether the item has just entered the zone.
+    ///   - group: the same for the items that belong together.
     ///   - candidates: the local members that accept copies, may read the item and lack it.
     package func targets(
-        for item: UInt64, size: Int64, isNew: Bool, among candidates: [Candidate]
+        for group: UInt64, size: Int64, value: CopyValue, by rule: ValueRule, isNew: Bool,
+        among candidates: [Candidate]
     ) -> [StoreProfile] {
         guard copies > 1 else { return [] }
-        let limit = Self.displaceable(byNewContent: isNew)
-        let ranked = candidates.filter { $0.room.fits(size, displacing: limit) }
-            .sorted { $0.profile.outranks($1.profile, for: item) }
-        let roomy = ranked.filter { $0.room.fits(size, displacing: .surplus) }
-        let crowded = ranked.filter { !$0.room.fits(size, displacing: .surplus) }
-        return (roomy + crowded).map(\.profile)
+        // Similar losses count as equal, so that the parts of an image choose the same member.
+        func loss(_ candidate: Candidate) -> (Int, Int, Int) {
+            let steadiness = candidate.profile.isSteady ? 0 : 1
+            guard size > candidate.room.free else { return (steadiness, -1, 0) }
+            guard let floor = candidate.room.floor(by: rule) else { return (steadiness, 0, 0) }
+            return (steadiness, Int(floor.tier.rawValue), Int(floor.level.rounded(.down)))
+        }
+        return candidates.filter {
+            size <= $0.profile.capacity && $0.room.mayTake(size, of: value, by: rule, isNew: isNew)
+        }.sorted { left, right in
+            loss(left) == loss(right) ? left.profile.outranks(right.profile, for: group) : loss(left) < loss(right)
+        }.map(\.profile)
     }
 }

@@ -8,7 +8,7 @@ package protocol EvictionAdvisor: Sendable {
     func advise(_ round: EvictionRound) async throws -> Int64
 }
 
-/// A blob that may be evicted. Small objects are never listed, because they leave after all other content.
+/// A blob that may be evicted.
 package struct EvictableBlob: Sendable {
     /// The blob's row in the index.
     package let key: Int64

@@ -1,103 +1,143 @@
-import Support
-
 /// An object as the eviction policy sees it.
-package struct EvictionCandidate: Sendable {
+package struct EvictionCandidate: Hashable, Sendable {
     /// The blob's row in the index, or the negated ID of a parked partial.
     package var key: Int64
-    package var digest: Digest
-    /// Bytes that its eviction frees.
+    /// The bytes that its eviction frees.
     package var size: Int64
-    package var rank: EvictionRank
+    package var use: ContentUse
+    /// The share of its size that a deduplicated blob takes.
+    package var share: Float = 1
+    /// Whether it is a record in a pack.
+    package var isSmall: Bool
 
-    package init(key: Int64, digest: Digest, size: Int64, rank: EvictionRank) {
+    package init(key: Int64, size: Int64, use: ContentUse, isSmall: Bool = false) {
         self.key = key
-        self.digest = digest
         self.size = size
-        self.rank = rank
+        self.use = use
+        self.isSmall = isSmall
+    }
+
+    package func value(as standing: CopyStanding, by rule: ValueRule, at now: Int64) -> CopyValue {
+        let value = rule.value(of: use, as: standing, at: now)
+        return share == 1 ? value : value.stored(inShare: Double(share))
     }
 }
 
-/// Eviction classes. A later class is evicted only when nothing in an earlier one can be.
-package enum EvictionRank: Int, Sendable, CaseIterable {
-    /// Blobs: module zips, layers.
-    case bulk = 0
-    /// Manifests, `.mod` and `.info` files and lists, which are small and useful even without their blobs.
-    case metadata = 1
-}
-
-/// Chooses what to evict next: ranks in order, and S3-FIFO within each rank.
+/// Orders a store's objects by their value as only copies. It is a pure value.
 ///
-/// A pure value type, without clock or disk access. Pins, readers and last replicas are checked when a victim
-/// is chosen.
+/// Values change with time, so the order is computed for one moment. A large store reuses it for a while.
 package struct EvictionPolicy: Sendable {
-    private var bulk = S3FIFO()
-    private var metadata = S3FIFO()
+    private struct Place: Comparable {
+        let value: CopyValue
+        let isSmall: Bool
+        let key: Int64
 
-    package init() {}
-
-    package var count: Int { bulk.count + metadata.count }
-    package var bytes: Int64 { bulk.bytes + metadata.bytes }
-    /// An upper bound of the disk space of the small objects, including their record headers.
-    var metadataBytes: Int64 { metadata.bytes + Int64(metadata.count) * 128 }
-
-    package func contains(_ key: Int64) -> Bool { bulk.contains(key) || metadata.contains(key) }
-
-    /// Adds an object. After a restart, insert existing objects from least to most recently used.
-    /// - Parameter hits: the number of reads so far.
-    package mutating func insert(_ candidate: EvictionCandidate, hits: Int64 = 0) {
-        update(candidate.rank) {
-            $0.insert(
-                candidate.key, fingerprint: Self.fingerprint(candidate.digest), size: candidate.size,
-                hits: hits)
+        /// The layers of an image go before its manifest.
+        static func < (left: Place, right: Place) -> Bool {
+            guard left.value == right.value else { return left.value < right.value }
+            return left.isSmall == right.isSmall ? left.key < right.key : right.isSmall
         }
     }
 
-    package mutating func hit(_ key: Int64) {
-        if bulk.contains(key) { bulk.hit(key) } else { metadata.hit(key) }
+    private var candidates: [Int64: EvictionCandidate] = [:]
+    /// Ascending. It may have places of objects that have gone or changed.
+    private var order: [Place] = []
+    private var orderedAt: Int64?
+    /// The objects that have come or changed since the last `reconsider`.
+    private var changed: Set<Int64> = []
+    /// The position in `order` up to which this pass has evicted or skipped everything.
+    private var position = 0
+    /// An upper bound of the disk space of the small objects, including their record headers.
+    private(set) var smallBytes: Int64 = 0
+
+    package init() {}
+
+    package var count: Int { candidates.count }
+
+    package subscript(key: Int64) -> EvictionCandidate? { candidates[key] }
+
+    /// Adds or replaces an object. It can be chosen after the next `reconsider`.
+    package mutating func insert(_ candidate: EvictionCandidate) {
+        remove(candidate.key)
+        candidates[candidate.key] = candidate
+        smallBytes += Self.smallBytes(of: candidate)
+        if orderedAt != nil { changed.insert(candidate.key) }
     }
 
-    mutating func raise(_ key: Int64, to frequency: UInt8) {
-        bulk.raise(key, to: frequency)
-        metadata.raise(key, to: frequency)
+    package mutating func set(_ use: ContentUse, of key: Int64) {
+        guard var candidate = candidates[key], candidate.use != use else { return }
+        candidate.use = use
+        insert(candidate)
     }
 
     package mutating func remove(_ key: Int64) {
-        bulk.remove(key)
-        metadata.remove(key)
+        if let old = candidates.removeValue(forKey: key) { smallBytes -= Self.smallBytes(of: old) }
+        changed.remove(key)
     }
 
     package mutating func remove(where isGone: (Int64) -> Bool) {
-        for key in bulk.keys.filter(isGone) + metadata.keys.filter(isGone) { remove(key) }
+        for key in candidates.keys.filter(isGone) { remove(key) }
     }
 
-    /// Makes objects that were skipped earlier candidates again.
-    package mutating func reconsider() {
-        bulk.reconsider()
-        metadata.reconsider()
+    /// Begins a pass with all objects, also those that were skipped earlier.
+    package mutating func reconsider(at now: Int64) {
+        defer {
+            changed = []
+            position = 0
+        }
+        // The order of a million objects takes about 0.2 seconds, and lasts 100.
+        guard let time = orderedAt, (0..<Int64(count / 10)).contains(now - time), order.count < 2 * count
+        else {
+            orderedAt = now
+            order = candidates.values.map { Self.place(of: $0, at: now) }.sorted()
+            return
+        }
+        // The sort merges the two runs in linear time.
+        let added = changed.compactMap { candidates[$0] }.map { Self.place(of: $0, at: time) }
+        if !added.isEmpty { order = (order + added.sorted()).sorted() }
     }
 
     /// Removes and returns the next victim, or nil if nothing is evictable. Objects that cannot be evicted
     /// now are skipped until `reconsider`.
-    package mutating func evict(_ isEvictable: (Int64) -> Bool) -> Int64? {
-        bulk.evict(isEvictable) ?? metadata.evict(isEvictable)
-    }
-
-    /// Returns the next victims among the candidates of the rank `bulk`, as `S3FIFO.nominate` does.
-    mutating func nominate(bytes: Int64, limit: Int, among isCandidate: (Int64) -> Bool) -> [Int64] {
-        bulk.nominate(bytes: bytes, limit: limit, among: isCandidate)
-    }
-
-    /// Removes a victim that `nominate` returned.
-    mutating func evict(key: Int64) { bulk.evict(key: key) }
-
-    private mutating func update(_ rank: EvictionRank, _ body: (inout S3FIFO) -> Void) {
-        switch rank {
-        case .bulk: body(&bulk)
-        case .metadata: body(&metadata)
+    package mutating func evict(_ isEvictable: (EvictionCandidate) -> Bool) -> EvictionCandidate? {
+        while position < order.count {
+            position += 1
+            guard let candidate = current(order[position - 1]), isEvictable(candidate) else { continue }
+            remove(candidate.key)
+            return candidate
         }
+        return nil
     }
 
-    private static func fingerprint(_ digest: Digest) -> UInt64 {
-        digest.bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+    /// Returns the least valuable objects, in order, until they have `bytes` or number `limit`. They stay in place.
+    package func lowest(bytes: Int64, limit: Int = .max, among isCandidate: (EvictionCandidate) -> Bool)
+        -> [EvictionCandidate]
+    {
+        var found: [EvictionCandidate] = []
+        var left = bytes
+        for place in order[position...] {
+            guard left > 0, found.count < limit else { break }
+            guard let candidate = current(place), candidate.key != found.last?.key, isCandidate(candidate)
+            else { continue }
+            found.append(candidate)
+            left -= candidate.size
+        }
+        return found
+    }
+
+    private func current(_ place: Place) -> EvictionCandidate? {
+        guard let candidate = candidates[place.key], let orderedAt, !changed.contains(place.key),
+            Self.place(of: candidate, at: orderedAt) == place
+        else { return nil }
+        return candidate
+    }
+
+    private static func place(of candidate: EvictionCandidate, at time: Int64) -> Place {
+        let value = candidate.value(as: .only, by: ValueRule(), at: time)
+        return Place(value: value, isSmall: candidate.isSmall, key: candidate.key)
+    }
+
+    private static func smallBytes(of candidate: EvictionCandidate) -> Int64 {
+        candidate.isSmall ? candidate.size + 128 : 0
     }
 }

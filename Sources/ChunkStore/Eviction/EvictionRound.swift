@@ -15,7 +15,6 @@ package final class EvictionRound: Sendable {
 
     init(_ evictor: Evictor, target: Int64, limit: Int64) {
         (self.evictor, self.target, self.limit) = (evictor, target, max(limit, target))
-        evictor.state.withLock { $0.policy.reconsider() }
     }
 
     /// Returns the store's usage, less the space that compaction will free.
@@ -25,28 +24,51 @@ package final class EvictionRound: Sendable {
         return used
     }
 
-    /// Returns the candidates that the policy would evict next, in order, until they have `bytes` or number `limit`.
-    /// - Parameter isCandidate: receives `EvictableBlob.key`, and must return quickly.
-    /// - Returns: their keys, and those of their blobs that can be evicted now.
-    package func nominate(
-        bytes: Int64, limit: Int, among isCandidate: (Int64) -> Bool
-    ) async throws -> (keys: [Int64], blobs: [EvictableBlob]) {
-        let keys = evictor.state.withLock {
-            $0.policy.nominate(bytes: bytes, limit: limit, among: isCandidate)
-        }
-        guard !keys.isEmpty else { return ([], []) }
-        let blobs = try await evictor.evictable(keys, pins: try await currentPins())
-        return (keys, blobs.filter { !evictor.isBusy($0.digest) })
+    /// The time on the clock of `ContentUse`.
+    package var now: Int64 { evictor.environment.clock.milliseconds() }
+
+    /// Returns the objects with these keys, in no order.
+    package func candidates(_ keys: some Sequence<Int64>) -> [EvictionCandidate] {
+        evictor.state.withLock { state in keys.compactMap { state.policy[$0] } }
     }
 
-    /// Evicts a blob, unless it has been pinned or opened since it was nominated.
-    package func drop(_ blob: EvictableBlob) async throws -> Bool {
+    /// Returns the objects that are the least valuable as only copies, in order, until they have `bytes`.
+    /// - Parameter isCandidate: must return quickly.
+    package func lowest(bytes: Int64, among isCandidate: (EvictionCandidate) -> Bool) async throws
+        -> [EvictionCandidate]
+    {
+        try await evictor.reorder()
+        return evictor.state.withLock { $0.policy.lowest(bytes: bytes, among: isCandidate) }
+    }
+
+    /// Returns those of the blobs that can be evicted now, and that nothing needs.
+    package func evictable(_ keys: [Int64]) async throws -> [EvictableBlob] {
+        try await evictor.evictable(keys, pins: try await currentPins()).filter { !evictor.isBusy($0.digest) }
+    }
+
+    /// Evicts a blob, unless it has been pinned or opened in the meantime.
+    /// - Parameter isLastCopy: whether to deduplicate it instead, if that is worthwhile.
+    package func drop(_ blob: EvictableBlob, isLastCopy: Bool = false) async throws -> Bool {
         guard let row = try await evictor.index.readers.read({ try $0.blob(blob.digest) }),
-            !evictor.isBusy(row.digest), try await evictor.drop(row, pins: try await currentPins())
+            let candidate = candidates([row.id]).first, !evictor.isBusy(row.digest)
         else { return false }
-        evictor.state.withLock { $0.policy.evict(key: row.id) }
+        if isLastCopy, row.location == .file, try await evictor.deduplicateInstead(row, candidate, isPaced: false) {
+            return false
+        }
+        guard !evictor.isBusy(row.digest), try await evictor.drop(row, pins: try await currentPins()) else {
+            return false
+        }
+        evictor.state.withLock { $0.policy.remove(row.id) }
+        evictor.uses.noteEvicted(row.digest, use: candidate.use)
         dropped.add(1, ordering: .relaxed)
         return true
+    }
+
+    /// Discards the parked download that has this key.
+    package func dropPartial(_ key: Int64) async throws {
+        let parked = evictor.ingests.registry.withLock { $0.parked.values.first { $0.id == -key } }
+        if let parked { try await evictor.ingests.discardParked(parked.expected) }
+        evictor.state.withLock { $0.policy.remove(key) }
     }
 
     private func currentPins() async throws -> PinnedContent {
@@ -88,11 +110,11 @@ extension Evictor {
         }
     }
 
-    /// Returns those of the blobs with these row IDs that are evictable, and are not small objects.
+    /// Returns those of the blobs with these row IDs that are evictable, and that nothing needs.
     func evictable(_ keys: [Int64], pins: PinnedContent) async throws -> [EvictableBlob] {
         try await index.readers.read { connection in
             try connection.blobs(ids: keys).compactMap { row in
-                guard row.location != .record, try connection.isEvictable(row, by: pins) else { return nil }
+                guard try !connection.isNeeded(row), try connection.isEvictable(row, by: pins) else { return nil }
                 return EvictableBlob(
                     key: row.id, digest: row.digest, size: row.size,
                     references: try connection.references(ofBlob: row.id))

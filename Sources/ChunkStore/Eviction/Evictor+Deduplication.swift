@@ -152,17 +152,17 @@ extension Evictor {
     /// blobs frees little, but each later one frees almost as much as eviction would, and no content is lost.
     /// - Parameter isPaced: whether to wait for the budget of CPU time while nobody waits for the eviction. The time is
     ///   charged in any case.
-    func deduplicateInstead(_ victim: BlobRow, isPaced: Bool) async throws -> Bool {
+    func deduplicateInstead(_ victim: BlobRow, _ candidate: EvictionCandidate, isPaced: Bool) async throws -> Bool {
         // Skip deduplication if a disk error hides how much is shared.
         let indexer = selective.chunkIndexer
         guard let sharing = try? await environment.pool.run({ indexer.sharingHere(of: victim) }),
             sharing.bytes * 2 >= victim.size, !(sharing.isLayer && throttle.isHurried)
         else { return false }
-        return try await selective.turns.interrupt { try await deduplicate(victim, isPaced: isPaced) }
+        return try await selective.turns.interrupt { try await deduplicate(victim, candidate, isPaced: isPaced) }
             ?? false
     }
 
-    private func deduplicate(_ victim: BlobRow, isPaced: Bool) async throws -> Bool {
+    private func deduplicate(_ victim: BlobRow, _ candidate: EvictionCandidate, isPaced: Bool) async throws -> Bool {
         let throttle = throttle
         let gate = gate
         do {
@@ -184,7 +184,10 @@ extension Evictor {
             }
             // If this fails, the next start corrects the entry.
             try? await selective.chunkIndexer.recordDeduplicated(victim.digest)
-            state.withLock { $0.policy.insert(Self.candidate(victim, size: stored)) }
+            var smaller = candidate
+            smaller.size = stored
+            smaller.share = Float(max(stored, 1)) / Float(max(victim.size, 1))
+            state.withLock { [smaller] in $0.policy.insert(smaller) }
             return true
         } catch is CancellationError where !throttle.isStopped {
             return false

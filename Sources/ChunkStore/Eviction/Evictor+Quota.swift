@@ -73,18 +73,14 @@ extension Evictor {
     private func dropFiles(while isWanted: (Int) async throws -> Bool) async throws -> Int {
         var pins: PinnedContent?
         var dropped = 0
-        state.withLock { $0.policy.reconsider() }
+        try await reorder()
         while try await isWanted(dropped) {
             let now = try await self.pins(since: pins)
             pins = now
-            switch try await chooseVictim(pins: now) {
+            switch try await chooseVictim(pins: now, among: .files) {
             case nil: return dropped
             case .partial(let digest): try await ingests.discardParked(digest)
-            case .blob(let victim):
-                guard victim.location == .file else {
-                    state.withLock { $0.policy.insert(Self.candidate(victim, size: victim.size)) }
-                    return dropped
-                }
+            case .blob(let victim, _):
                 guard try await drop(victim, pins: now) else { continue }
             }
             dropped += 1
@@ -107,39 +103,5 @@ extension Evictor {
         return try await environment.pool.run {
             (try? self.environment.files.open(self.environment.layout.version, .readWrite)) != nil
         }
-    }
-
-    /// Updates the policy with the current blobs and their hits.
-    func learn() async throws {
-        let now = environment.clock.milliseconds()
-        // Blobs new to the policy start with the hit count from the index. This order counts each hit exactly
-        // once.
-        if await usage.flushTouches() { try await noteHits() }
-        try await catchUp()
-        try await noteHits()
-        do { try await noteImagePulls(until: now) } catch {
-            // Pulls affect only the order of eviction, which must still free space.
-            environment.logger.warning("failed to read the images in use", metadata: ["reason": "\(error)"])
-        }
-    }
-
-    /// Counts the pulls of the images that were requested since the last call as reads of all their parts.
-    private func noteImagePulls(until now: Int64) async throws {
-        let (since, due) = state.withLock { ($0.pullsNoted, $0.pullsDue) }
-        let start = ContinuousClock.now
-        guard start >= due else { return }
-        defer {
-            // Writers wait meanwhile, so slow searches get at most about a twentieth of the time.
-            let elapsed = start.duration(to: .now)
-            if elapsed > .milliseconds(500) { state.withLock { $0.pullsDue = .now + elapsed * 20 } }
-        }
-        let pulls = try await ImageUse(index: index, pinResolver: pinResolver).pulls(since: since)
-        try await index.readers.read { connection in
-            for (digest, count) in pulls {
-                guard let row = try connection.blob(digest) else { continue }
-                self.state.withLock { $0.policy.raise(row.id, to: count) }
-            }
-        }
-        state.withLock { $0.pullsNoted = now }
     }
 }

@@ -43,7 +43,7 @@ extension Evictor {
                 let goal = victim.used < periodStart ? target : max(target, needed - Self.margin)
                 if try await usedAfterCompaction() <= goal { break }
                 guard !isBusy(victim.digest), try await drop(victim, pins: pins) else { continue }
-                state.withLock { $0.policy.evict(key: victim.id) }
+                state.withLock { $0.policy.remove(victim.id) }
             }
             _ = try await packRewriter.rewritePacks(toFree: space.used - target)
             return space.used <= needed

@@ -2,13 +2,12 @@ import Logging
 import Support
 import Synchronization
 
-/// Frees disk space. When usage exceeds the high watermark, it evicts in policy order down to the low
+/// Frees disk space. When usage exceeds the high watermark, it evicts the least valuable content down to the low
 /// watermark. A blob whose bytes are mostly shared is deduplicated instead of evicted.
 ///
-/// The policy is fed from the index (new rows and accesses), so a restart loses little and publishing needs
-/// no extra work. Pins and open files are checked when a victim is chosen. A parked partial is queued like an
-/// unread blob, after the content that was cold when it was parked. An `EvictionAdvisor` may choose the first
-/// victims.
+/// The policy is fed from the index and from `UseLedger`, so a restart loses little. Pins and open files are checked
+/// when a victim is chosen. A parked partial counts as pulled once. An `EvictionAdvisor`, which knows the zone's
+/// other copies, evicts first.
 final class Evictor: SpaceReclaimer {
     struct State {
         var policy: EvictionPolicy
@@ -18,14 +17,17 @@ final class Evictor: SpaceReclaimer {
         var partials: [Int64] = []
         /// The `IndexRepair.times` value of the index that the rows belong to.
         var index = 0
-        /// The time up to which the policy knows the pulls of images.
-        var pullsNoted: Int64 = 0
-        var pullsDue = ContinuousClock.now
     }
     enum Victim: Sendable {
-        case blob(BlobRow)
+        case blob(BlobRow, EvictionCandidate)
         /// The parked partial of a digest.
         case partial(Digest)
+    }
+    enum Selection {
+        case files
+        /// Everything except the small objects that something else needs.
+        case unneeded
+        case all
     }
     let environment: StoreEnvironment
     let index: StoreIndex
@@ -33,6 +35,7 @@ final class Evictor: SpaceReclaimer {
     let blobWriter: BlobWriter
     let ingests: IngestManager
     let usage: UsageTracker
+    let uses: UseLedger
     let pinResolver: PinResolver
     let packRewriter: PackRewriter
     let selective: SelectiveDeduplicator
@@ -59,6 +62,7 @@ final class Evictor: SpaceReclaimer {
         self.blobWriter = blobWriter
         self.ingests = ingests
         self.usage = usage
+        uses = UseLedger(environment: environment, index: index, usage: usage, pinResolver: pinResolver)
         self.pinResolver = pinResolver
         self.packRewriter = packRewriter
         self.selective = selective
@@ -197,46 +201,72 @@ final class Evictor: SpaceReclaimer {
     private func evict(downTo target: Int64, incoming: Int64, sparesBases: Bool, isPaced: Bool) async throws
         -> Bool
     {
-        var pins: PinnedContent?
-        var evictsSmallObjects = false
-        state.withLock { $0.policy.reconsider() }
-        while try await usedAfterCompaction() > target {
-            let now = try await self.pins(since: pins)
-            pins = now
-            switch try await chooseVictim(pins: now, sparesBases: sparesBases) {
-            case nil: return true
-            case .partial(let digest): try await ingests.discardParked(digest)
-            case .blob(let victim):
-                if victim.location == .record, !evictsSmallObjects {
-                    // If pinned or open layers fill the store, removing every manifest would not reach the watermark.
-                    let bytes = state.withLock { $0.policy.metadataBytes } + victim.size
-                    let dead = try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead }
-                    let surplus = try await excess(incoming)
-                    evictsSmallObjects = surplus > 0 && surplus <= bytes + dead
-                    var isWorthIt = evictsSmallObjects
-                    // A running delta gives back more space than the manifests have, and its next write needs more.
-                    if !isWorthIt, !(sparesBases && deltas.hasBases) {
-                        isWorthIt = try await fits(incoming - dead, onlyAfterFreeing: bytes)
+        for selection in [Selection.unneeded, .all] {
+            try await reorder()
+            var pins = try await self.pins()
+            var evictsSmallObjects = selection == .unneeded ? try await hasEvictableFile(pins, sparesBases) : false
+            while try await usedAfterCompaction() > target {
+                pins = try await self.pins(since: pins)
+                guard let victim = try await chooseVictim(pins: pins, among: selection, sparesBases: sparesBases)
+                else { break }
+                switch victim {
+                case .partial(let digest): try await ingests.discardParked(digest)
+                case .blob(let row, let candidate):
+                    if candidate.isSmall, !evictsSmallObjects {
+                        let outlook = try await outlookOfSmallObjects(with: row, incoming, sparesBases)
+                        evictsSmallObjects = outlook.reachesWatermark
+                        guard outlook.helps else {
+                            state.withLock { $0.policy.insert(candidate) }
+                            return true
+                        }
                     }
-                    if !isWorthIt {
-                        state.withLock { $0.policy.insert(Self.candidate(victim, size: victim.size)) }
-                        return true
-                    }
-                }
-                if victim.location == .file, try await deduplicateInstead(victim, isPaced: isPaced) {
-                    continue
-                }
-                // An attempt to deduplicate can take minutes, in which the victim may be opened or pinned.
-                let current = try await self.pins(since: now)
-                pins = current
-                if isBusy(victim.digest, sparesBases: sparesBases) {
-                    state.withLock { $0.policy.insert(Self.candidate(victim, size: victim.size)) }
-                } else {
-                    _ = try await drop(victim, pins: current)
+                    pins = try await evict(row, candidate, pins: pins, sparesBases: sparesBases, isPaced: isPaced)
                 }
             }
+            if try await usedAfterCompaction() <= target { return false }
         }
-        return false
+        return true
+    }
+
+    /// Deduplicates or drops a victim that has left the policy.
+    /// - Returns: the current pins.
+    @discardableResult
+    func evict(
+        _ row: BlobRow, _ candidate: EvictionCandidate, pins known: PinnedContent, sparesBases: Bool = true,
+        isPaced: Bool = false
+    ) async throws -> PinnedContent {
+        if row.location == .file, try await deduplicateInstead(row, candidate, isPaced: isPaced) { return known }
+        // An attempt to deduplicate can take minutes, in which the victim may be opened or pinned.
+        let pins = try await pins(since: known)
+        if isBusy(row.digest, sparesBases: sparesBases) {
+            state.withLock { $0.policy.insert(candidate) }
+        } else if try await drop(row, pins: pins) {
+            uses.noteEvicted(row.digest, use: candidate.use)
+        }
+        return pins
+    }
+
+    private func hasEvictableFile(_ pins: PinnedContent, _ sparesBases: Bool) async throws -> Bool {
+        try await index.readers.read { connection in
+            try connection.blobsInFiles().contains { id in
+                guard let row = try connection.blob(id: id), !self.isBusy(row.digest, sparesBases: sparesBases)
+                else { return false }
+                return try connection.isEvictable(row, by: pins)
+            }
+        }
+    }
+
+    /// If pinned or open layers fill the store, removing every manifest would not reach the watermark.
+    private func outlookOfSmallObjects(with victim: BlobRow, _ incoming: Int64, _ sparesBases: Bool) async throws
+        -> (reachesWatermark: Bool, helps: Bool)
+    {
+        let bytes = state.withLock { $0.policy.smallBytes } + victim.size
+        let dead = try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead }
+        let surplus = try await excess(incoming)
+        if surplus > 0, surplus <= bytes + dead { return (true, true) }
+        // A running delta gives back more space than the manifests have, and its next write needs more.
+        if sparesBases, deltas.hasBases { return (false, false) }
+        return (false, try await fits(incoming - dead, onlyAfterFreeing: bytes))
     }
 
     /// Returns the usage less the space that compaction will free.
@@ -250,14 +280,17 @@ final class Evictor: SpaceReclaimer {
         return try await environment.pool.run { try !space.fits(incoming) && space.fits(incoming - bytes) }
     }
 
-    func chooseVictim(pins: PinnedContent, sparesBases: Bool = true) async throws -> Victim? {
+    func chooseVictim(pins: PinnedContent, among selection: Selection, sparesBases: Bool = true) async throws -> Victim? {
         return try await index.readers.read { connection in
             while true {
                 var failure: (any Error)?
                 let chosen = self.state.withLock { state in
-                    state.policy.evict { key in
+                    state.policy.evict { candidate in
                         do {
-                            guard key > 0, let row = try connection.blob(id: key) else { return true }
+                            if selection == .files, candidate.isSmall { return false }
+                            guard candidate.key > 0, let row = try connection.blob(id: candidate.key) else { return true }
+                            if selection == .files, row.location != .file { return false }
+                            if selection == .unneeded, try connection.isNeeded(row) { return false }
                             if self.isBusy(row.digest, sparesBases: sparesBases) { return false }
                             return try connection.isEvictable(row, by: pins)
                         } catch {
@@ -279,8 +312,9 @@ final class Evictor: SpaceReclaimer {
     }
 
     /// Resolves the key that the policy chose. Returns nil if the object is already gone.
-    private func victim(_ key: Int64, with connection: SQLiteConnection) throws -> Victim? {
-        if key > 0 { return try connection.blob(id: key).map { .blob($0) } }
+    private func victim(_ candidate: EvictionCandidate, with connection: SQLiteConnection) throws -> Victim? {
+        let key = candidate.key
+        if key > 0 { return try connection.blob(id: key).map { .blob($0, candidate) } }
         let partial = ingests.registry.withLock { $0.parked.values.first { $0.id == -key } }
         return partial.map { .partial($0.expected) }
     }
@@ -315,76 +349,6 @@ final class Evictor: SpaceReclaimer {
             try await environment.pool.run { source.close() }
         }
         return true
-    }
-
-    /// Passes the hits since the last call to the policy.
-    func noteHits() async throws {
-        let uses = usage.hits.withLock { $0.drain() }
-        // An empty policy gets its hit counts from the index.
-        guard !uses.isEmpty, state.withLock({ $0.policy.count > 0 }) else { return }
-        try await index.readers.read { connection in
-            for (digest, hits) in uses.sorted(by: { $0.key < $1.key }) {
-                guard let row = try connection.blob(digest) else { continue }
-                self.state.withLock { state in
-                    for _ in 0..<min(hits, Int64(S3FIFO.maximumFrequency)) { state.policy.hit(row.id) }
-                }
-            }
-        }
-    }
-
-    /// Adds to the policy the blobs stored since the last call, and then the newly parked partials. The first
-    /// call adds all blobs, ordered by access time.
-    func catchUp() async throws {
-        let parked = ingests.registry.withLock { $0.parked.values.sorted { $0.id < $1.id } }
-        try await index.readers.read { connection in
-            let index = self.index.readers.indexRepair.times
-            let last = self.state.withLock { state in
-                if state.index != index { state = State(policy: EvictionPolicy(), index: index) }
-                return state.lastRow
-            }
-            var rows = try Self.rows(connection, after: last)
-            // Row IDs of removed blobs can be reused. The counts then differ, and all rows are reloaded.
-            let known = self.state.withLock { state in
-                for id in state.partials where !parked.contains(where: { $0.id == id }) {
-                    state.policy.remove(-id)
-                }
-                state.partials = state.partials.filter { state.policy.contains(-$0) }
-                return state.policy.count - state.partials.count
-            }
-            if try connection.totals("blobs").count != Int64(known + rows.count) {
-                rows = try Self.rows(connection, after: 0)
-                let cached = Set(rows.map(\.id))
-                self.state.withLock { $0.policy.remove { $0 > 0 && !cached.contains($0) } }
-            }
-            if last == 0 { rows.sort { $0.used < $1.used } }
-            self.state.withLock { state in
-                for row in rows {
-                    state.lastRow = max(state.lastRow, row.id)
-                    if state.policy.contains(row.id) { continue }
-                    state.policy.insert(Self.candidate(row, size: row.size), hits: row.hits)
-                }
-                for partial in parked where !state.policy.contains(-partial.id) {
-                    state.policy.insert(
-                        EvictionCandidate(
-                            key: -partial.id, digest: partial.expected, size: partial.reserved, rank: .bulk))
-                    state.partials.append(partial.id)
-                }
-            }
-        }
-    }
-
-    private static func rows(_ connection: SQLiteConnection, after: Int64) throws -> [BlobRow] {
-        var rows: [BlobRow] = []
-        while true {
-            let next = try connection.blobs(after: rows.last?.id ?? after, limit: 1000)
-            if next.isEmpty { return rows }
-            rows += next
-        }
-    }
-
-    static func candidate(_ row: BlobRow, size: Int64) -> EvictionCandidate {
-        EvictionCandidate(
-            key: row.id, digest: row.digest, size: size, rank: row.location == .record ? .metadata : .bulk)
     }
 }
 

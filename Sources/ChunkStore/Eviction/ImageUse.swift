@@ -6,9 +6,6 @@ struct ImageUse {
     let index: StoreIndex
     let pinResolver: PinResolver
 
-    /// Bounds the manifests that one eviction reads, because writers wait for it.
-    private static let evictionLimit = 1000
-
     /// Whether an image can need this name. It does not need its other tags, except those of its attachments.
     static func isPart(_ name: String) -> Bool {
         name.hasPrefix("oci") && ["@", ":sha256-", ":sha512-"].contains { name.contains($0) }
@@ -26,22 +23,7 @@ struct ImageUse {
         }
     }
 
-    /// Returns the parts of the images that were requested since `time`, each with its image's number of pulls, up to
-    /// `S3FIFO.maximumFrequency`.
-    func pulls(since time: Int64) async throws -> [Digest: UInt8] {
-        let used = try await index.readers.read {
-            try $0.manifests(requestedSince: time, limit: Self.evictionLimit)
-        }
-        var pulls: [Digest: UInt8] = [:]
-        for count in 1...S3FIFO.maximumFrequency {
-            // A pull usually requests its manifest twice, by tag and by digest.
-            let images = used.filter { min(($0.hits + 1) / 2, Int64(S3FIFO.maximumFrequency)) == count }
-            for part in try await reach(images.map(\.reference)) { pulls[part] = count }
-        }
-        return pulls
-    }
-
-    private func reach(_ images: [Reference]) async throws -> Set<Digest> {
+    func reach(_ images: [Reference]) async throws -> Set<Digest> {
         guard !images.isEmpty, let reach = pinResolver.pinReach.withLock({ $0.closure }) else { return [] }
         return try await reach(images)
     }

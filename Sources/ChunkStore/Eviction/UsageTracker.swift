@@ -1,7 +1,7 @@
 import Logging
 import Synchronization
 
-/// Passes the accesses that the memory cache counts to the index and the eviction policy.
+/// Passes the accesses that the memory cache counts to the index and to `UseLedger`.
 final class UsageTracker: Sendable {
     private let environment: StoreEnvironment
     private let index: StoreIndex
@@ -9,7 +9,7 @@ final class UsageTracker: Sendable {
     let ages: AgeClock
     /// Accesses not yet written to the index.
     private let uses = Mutex(PendingAccessTimes())
-    let hits = Mutex(PendingHits())
+    let pulls = Mutex(PendingPulls())
 
     init(environment: StoreEnvironment, index: StoreIndex, cache: HotCache, ages: AgeClock) {
         self.environment = environment
@@ -58,11 +58,11 @@ final class UsageTracker: Sendable {
         return accesses
     }
 
-    /// Takes the accesses from the cache and buffers them for the eviction policy and the index.
+    /// Takes the accesses from the cache and buffers them for the ledger and the index.
     /// - Returns: the accesses to write to the index now.
     func takeTouches(isWritten: Bool) -> HotCache.Accesses? {
         let (taken, now) = (cache.takeTouches(), environment.clock.milliseconds())
-        hits.withLock { $0.add(taken) }
+        pulls.withLock { $0.add(taken) }
         return uses.withLock { $0.add(taken, at: now, isWritten: isWritten) }
     }
 

@@ -84,14 +84,20 @@ extension SQLiteConnection {
         }
     }
 
-    /// Returns the most recently requested names of manifests, with the manifests' total hits.
-    func manifests(requestedSince time: Int64, limit: Int) throws(StoreError) -> [(
-        reference: Reference, hits: Int64
-    )] {
+    /// Returns the names of the most recently requested manifests whose use is not recorded.
+    func manifestsWithoutUse(limit: Int) throws(StoreError) -> [Reference] {
         try all(
-            "\(Self.selectManifests) AND blobs.used >= ? AND blobs.hits > 0 ORDER BY blobs.used DESC LIMIT ?",
-            .text("oci/"), .integer(time), .integer(limit)
-        ) { row throws(StoreError) in (try readReference(row), row.integer(12)) }
+            """
+            \(Self.selectManifests) AND NOT EXISTS (SELECT 1 FROM uses WHERE uses.blob = blobs.id)
+            AND blobs.hits > 0 ORDER BY blobs.used DESC LIMIT ?
+            """, .text("oci/"), .integer(limit), read: readReference)
+    }
+
+    /// Returns some of the tags and links under which a blob is a manifest.
+    func manifestNames(of digest: Digest) throws(StoreError) -> [Reference] {
+        try all(
+            "\(Self.selectManifests) AND blobs.digest = ? LIMIT 16", .text("oci/"), .digest(digest),
+            read: readReference)
     }
 
     /// Returns the references whose name starts with `prefix`, sorted bytewise.

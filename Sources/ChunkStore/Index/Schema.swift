@@ -143,6 +143,7 @@ package enum Schema {
         try migrate(connection, through: Array(migrations.dropLast(laterMigrations)))
         if try !connection.countsOpenings() { try change(connection, by: countedOpenings) }
         if try !connection.hasPieceStateTable() { try change(connection, by: pieceStates) }
+        if try !connection.hasUseTable() { try change(connection, by: uses) }
     }
 
     /// Applies only the given migrations, each in its own transaction.

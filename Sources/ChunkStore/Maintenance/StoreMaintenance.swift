@@ -186,8 +186,10 @@ final class StoreMaintenance: Sendable {
         indexing.note(event)
         switch event {
         case .published(let digest, _):
+            evictor.uses.noteStored(digest)
             if environment.quarantine.item(digest) != nil { checkQuarantineSoon() }
         case .named(let references):
+            for reference in references { evictor.uses.noteStored(reference.digest) }
             if references.contains(where: { environment.quarantine.item($0.digest) != nil }) {
                 checkQuarantineSoon()
             }
@@ -214,7 +216,10 @@ final class StoreMaintenance: Sendable {
         chunkReader.runs.dropIdle()
         await usage.flushTouches(isWritten: false)
         await attempt("check the quarantine") { try await quarantine.run(isThorough: false) }
-        await attempt("record cache hits") { try await evictor.noteHits() }
+        await attempt("record cache hits") {
+            try await evictor.uses.update()
+            try await evictor.passChangedUses()
+        }
         await attempt("prune the chunk index") { try await indexing.prune() }
         // A backlog can take hours, and must not delay eviction.
         let limits = environment.configuration.maintenance

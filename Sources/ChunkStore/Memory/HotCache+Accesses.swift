@@ -1,9 +1,37 @@
 import Support
 
 extension HotCache {
+    /// The requests for one blob.
+    struct Touch: Sendable {
+        private(set) var hits: Int64 = 0
+        /// The number of bursts of requests.
+        private(set) var pulls: Int64 = 0
+        private(set) var first: Int64 = 0
+        private(set) var used: Int64 = 0
+
+        mutating func count(hits: Int64, at now: Int64) {
+            if pulls == 0 { first = now }
+            if pulls == 0 || now - used >= ContentUse.pullGap { pulls += 1 }
+            self.hits += hits
+            used = now
+        }
+
+        mutating func add(_ other: Touch) {
+            guard pulls > 0 else {
+                self = other
+                return
+            }
+            let gap = max(first, other.first) - min(used, other.used)
+            pulls += other.pulls - (gap < ContentUse.pullGap ? 1 : 0)
+            hits += other.hits
+            first = min(first, other.first)
+            used = max(used, other.used)
+        }
+    }
+
     /// The accesses since the last write to the index.
     struct Accesses: Sendable {
-        var blobs: [Digest: (hits: Int64, used: Int64)] = [:]
+        var blobs: [Digest: Touch] = [:]
         var references: [ReferenceName: Int64] = [:]
         var count: Int { blobs.count + references.count }
         /// The number of entries that may accumulate before they are written.
@@ -13,10 +41,7 @@ extension HotCache {
         static let batchSize = 1024
 
         mutating func add(_ later: Accesses) {
-            for (digest, touch) in later.blobs {
-                let before = blobs[digest]?.hits ?? 0
-                blobs[digest] = (before + touch.hits, touch.used)
-            }
+            for (digest, touch) in later.blobs { blobs[digest, default: Touch()].add(touch) }
             references.merge(later.references, uniquingKeysWith: max)
         }
 

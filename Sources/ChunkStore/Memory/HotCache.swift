@@ -24,12 +24,7 @@ final class HotCache: Sendable {
 
         mutating func touch(_ digest: Digest, times: Int64 = 1, now: Int64) {
             // Use a single dictionary lookup, because this runs on every hit.
-            Self.count(&touches.blobs[digest, default: (0, 0)], times, now)
-        }
-
-        private static func count(_ touch: inout (hits: Int64, used: Int64), _ times: Int64, _ now: Int64) {
-            touch.hits += times
-            touch.used = now
+            touches.blobs[digest, default: Touch()].count(hits: times, at: now)
         }
     }
     private let state: Mutex<State>

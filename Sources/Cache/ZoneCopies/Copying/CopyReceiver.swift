@@ -155,7 +155,10 @@ final class CopyReceiver: Sendable {
                 wanted.append(item)
             }
         }
-        wanted = await fitting(wanted, job.offer.reason, &outcomes)
+        wanted = await fitting(wanted, of: job.offer, &outcomes)
+        let taken = wanted.map(\.index) + items.indices.filter { outcomes[$0] == .held }
+        let uses = taken.map { (items[$0].reference.digest, items[$0].knownUse) }
+        try await store.merge(uses: Dictionary(uses) { $0.merged(with: $1) }, areCopied: true)
         for kind in CopyKind.allCases {
             for isLarge in [false, true] {
                 let group = wanted.filter {
@@ -221,26 +224,25 @@ final class CopyReceiver: Sendable {
         return nil
     }
 
-    /// Makes room for as many of the items as it can, and returns those.
-    private func fitting(_ wanted: [Wanted], _ reason: CopyOffer.Reason, _ outcomes: inout [CopyOutcome])
-        async
-        -> [Wanted]
-    {
-        let (room, limit) = (
-            await eviction.room(), CopyRule.displaceable(byNewContent: reason != .replacement)
-        )
-        var (fitting, total): ([Wanted], Int64) = ([], 0)
-        for item in wanted {
-            outcomes[item.index] = .noRoom
-            guard item.cost == 0 || room.fits(total + item.cost, displacing: limit) else { continue }
-            fitting.append(item)
-            total += item.cost
+    /// Makes room for the most valuable of the items, and returns those. The parts of an image have the same use, and
+    /// are taken or refused together.
+    private func fitting(_ wanted: [Wanted], of offer: CopyOffer, _ outcomes: inout [CopyOutcome]) async -> [Wanted] {
+        let values = context.view.values(isCutOff: offer.isCutOff)
+        let units = Dictionary(grouping: wanted.filter { $0.cost > 0 }) { offer.items[$0.index].knownUse }
+            .map { use, parts in
+                let largest = parts.map(\.cost).reduce(0, max)
+                let standing = CopyOffer.standing(ofSize: largest, for: offer.reason, in: context.store)
+                // A spare copy of a small object must not displace what cannot be fetched again.
+                let rule = offer.reason == .urgent ? values : ValueRule(copies: context.view.rule.copies)
+                return (parts: parts, value: rule.value(of: use, as: standing, at: 0))
+            }
+            .sorted { $0.value > $1.value }
+        let demands = units.map { (bytes: $0.parts.reduce(0) { $0 + $1.cost }, value: $0.value) }
+        var fitting = wanted.filter { $0.cost == 0 }
+        for (unit, fits) in zip(units, await eviction.makeRoom(for: demands, by: values)) {
+            if fits { fitting += unit.parts } else { for part in unit.parts { outcomes[part.index] = .noRoom } }
         }
-        if total > 0, await !eviction.makeRoom(for: total, displacing: limit) {
-            fitting.removeAll { $0.cost > 0 }
-        }
-        for item in fitting { outcomes[item.index] = .failed }
-        return fitting
+        return fitting.sorted { $0.index < $1.index }
     }
 
     private func fetch(_ item: Wanted, of job: Job, from source: CopySource, _ intake: any CopyIntake) async

@@ -21,10 +21,21 @@ package struct CopyOffer: Hashable, Sendable {
         package var reference: Reference
         /// The time since the item was last used on the sender.
         package var idle: Duration
+        /// The zone's use of the item's blob, with the present at time 0. Release 0.6.0 sends none.
+        package var use: ContentUse?
+
+        /// The use by which the copy is valued.
+        var knownUse: ContentUse { use ?? ContentUse(last: -Int64(idle / .milliseconds(1))) }
 
         package init(_ reference: Reference, idle: Duration) {
             (self.reference, self.idle) = (reference, idle)
         }
+    }
+
+    /// Returns the standing that a copy of this size has on the receiver. A small object is valued like an only copy on
+    /// every node, because the layers that need it may be.
+    static func standing(ofSize size: Int64, for reason: Reason, in store: ChunkStore) -> CopyStanding {
+        reason == .urgent || size <= Int64(store.configuration.smallObjectLimit) ? .only : .secondary
     }
 
     package static let itemLimit = 128
@@ -34,6 +45,8 @@ package struct CopyOffer: Hashable, Sendable {
     package var reason: Reason
     package var heads: [CopiedTreeHead]
     package var items: [Item]
+    /// Whether an upstream or a holder is out of the sender's reach.
+    package var isCutOff = false
 
     package init(id: UInt64, reason: Reason, heads: [CopiedTreeHead], items: [Item]) {
         (self.id, self.reason, self.heads, self.items) = (id, reason, heads, items)
@@ -68,6 +81,10 @@ package enum CopyRequest: Hashable, Sendable {
             }
             for _ in 0..<(try reader.readCount(limit: CopyOffer.itemLimit)) {
                 offer.items.append(try Self.item(from: &reader))
+            }
+            offer.isCutOff = flags & 2 != 0
+            for index in offer.items.indices where flags & 4 != 0 {
+                offer.items[index].use = try ContentUse(from: &reader)
             }
             self = .offer(offer, isBusy: flags & 1 != 0)
         case 2: self = .poll(id: try reader.read(), isBusy: try reader.read(UInt8.self) & 1 != 0)
@@ -106,7 +123,9 @@ package enum CopyRequest: Hashable, Sendable {
         case .offer(let offer, let isBusy):
             writer.write(UInt8(1))
             writer.write(offer.id)
-            writer.write([isBusy ? 1 : 0, offer.reason.rawValue])
+            let hasUses = offer.items.contains { $0.use != nil }
+            writer.write(UInt8((isBusy ? 1 : 0) | (offer.isCutOff ? 2 : 0) | (hasUses ? 4 : 0)))
+            writer.write(offer.reason.rawValue)
             writer.writeNumber(offer.heads.count)
             for head in offer.heads {
                 writer.writeText(head.database)
@@ -114,6 +133,7 @@ package enum CopyRequest: Hashable, Sendable {
             }
             writer.writeNumber(offer.items.count)
             for item in offer.items { Self.write(item, to: &writer) }
+            for item in offer.items where hasUses { item.knownUse.write(to: &writer) }
         case .poll(let id, let isBusy):
             writer.write(UInt8(2))
             writer.write(id)
@@ -157,12 +177,14 @@ package struct CopyResult: Hashable, Sendable {
         outcomes = try reader.readBlock(limit: CopyOffer.itemLimit).map {
             CopyOutcome(rawValue: $0) ?? .refused
         }
+        room.victim = try CopyRoom.Victim(trailing: &reader)
     }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
         for size in [room.free, room.surplus, room.duplicate] { writer.write(size) }
         writer.writeBlock(outcomes.map(\.rawValue))
+        room.victim?.write(to: &writer)
         return writer.bytes
     }
 }

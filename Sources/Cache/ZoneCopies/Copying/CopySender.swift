@@ -2,6 +2,7 @@ internal import ChunkStore
 internal import CopyPlacement
 internal import Gossip
 internal import Logging
+internal import OCI
 internal import PeerExchange
 internal import PullThrough
 internal import Support
@@ -130,8 +131,12 @@ struct CopySender: Sendable {
     ) async {
         let (view, receivers) = (context.view, context.receivers)
         let withBlob = await view.holders(ofBlobs: placements.map(\.item.reference.digest))
+        let uses = try? await context.store.uses(ofBlobs: placements.map(\.item.reference.digest))
+        let values = view.values()
         for index in placements.indices {
             var placement = placements[index]
+            // Content that the store could not take is being pulled now.
+            placement.item.use = uses?[index] ?? ContentUse(last: 0)
             let reference = placement.item.reference
             let open = receivers.filter { neighbor in
                 guard !placement.holders.contains(neighbor.member.node),
@@ -155,8 +160,11 @@ struct CopySender: Sendable {
             let candidates = others.filter { !near.contains($0.member.node) }.compactMap { neighbor in
                 neighbor.room.map { CopyRule.Candidate(profile: neighbor.profile, room: $0) }
             }
+            let standing = CopyOffer.standing(ofSize: reference.size, for: reason, in: context.store)
             let ranked = view.rule.targets(
-                for: item, size: reference.size, isNew: reason != .replacement, among: candidates)
+                for: Self.group(of: reference.name), size: reference.size,
+                value: values.value(of: placement.item.knownUse, as: standing, at: 0), by: values,
+                isNew: reason != .replacement, among: candidates)
             placement.targets =
                 others.filter { near.contains($0.member.node) }.sorted {
                     $0.profile.outranks($1.profile, for: item)
@@ -164,6 +172,12 @@ struct CopySender: Sendable {
                 + ranked.compactMap { profile in others.first { $0.profile.tag == profile.tag } }
             placements[index] = placement
         }
+    }
+
+    /// Returns the key of a name's repository or module, whose content is placed together.
+    private static func group(of name: ReferenceName) -> UInt64 {
+        let stem = RepositoryKey(name.text).map { String($0.repository) } ?? String(name.text.prefix { $0 != "@" })
+        return Digest(of: stem.utf8).bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 
     /// The ledger's key. A restart or new roles may change the neighbor's answer.
@@ -239,13 +253,14 @@ struct CopySender: Sendable {
             rest = rest.dropFirst(batch.count)
             let heads = context.host.intake()?.treeHeads(
                 includingPrivate: neighbor.member.roles.contains(.private))
-            let offer = CopyOffer(
+            var offer = CopyOffer(
                 id: .random(in: 0 ... .max), reason: reason,
                 heads: Array(heads?.prefix(CopyOffer.headLimit) ?? []),
                 items: Array(batch))
+            offer.isCutOff = context.view.isCutOff
             if offer.heads.isEmpty, offer.items.isEmpty { break }
             let node = neighbor.member.node
-            let result = await context.network.services.copyTraffic.sending(to: node) {
+            let result = await context.network.services.copyTraffic.sending(to: node) { [offer] in
                 await send(offer, to: node)
             }
             guard let result, result.outcomes.count == batch.count else { break }

@@ -52,6 +52,7 @@ package final class ZoneCopier: Sendable {
     private let context: CopyContext
     private let sender: CopySender
     private let receiver: CopyReceiver
+    private let uses: ZoneUses
     private let state = Watched(State())
     private let hasViewChanged = Watched(true)
 
@@ -63,6 +64,7 @@ package final class ZoneCopier: Sendable {
         context = CopyContext(
             coordinator: coordinator, network: network, view: view, host: host, logger: logger)
         (sender, receiver) = (CopySender(context: context), CopyReceiver(context, eviction: eviction))
+        uses = eviction.uses
         coordinator.store.observe { [weak self] event in
             if case .named(let references) = event { self?.noteStored(references) }
         }
@@ -79,6 +81,7 @@ package final class ZoneCopier: Sendable {
     package func run() async {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.receiver.run() }
+            group.addTask { await self.uses.run { [host = self.context.host] in host.served().bytes + host.served().hits } }
             group.addTask { try? await self.followView() }
             group.addTask { try? await self.offerNewContent() }
             group.addTask { try? await self.announceRemovals() }
@@ -185,6 +188,8 @@ package final class ZoneCopier: Sendable {
                 return state.fresh.merging(state.retries?.names ?? [:]) { fresh, _ in fresh }
             }
             var unplaced: [ReferenceName] = []
+            // The parts of an image are offered with the image's use.
+            do { try await context.store.recordPulls() } catch { log(error) }
             if context.receivers.isEmpty {
                 unplaced = Array(names.keys)
             } else {
@@ -301,6 +306,7 @@ package final class ZoneCopier: Sendable {
                     let reading = clock.now - start
                     try? await wait { $0.scans.holdEnd ?? start }
                     start = clock.now
+                    await uses.apply(to: page.map(\.digest))
                     let fresh = state.value.fresh
                     let shortfall = await sender.shortfall(
                         of: page.filter { fresh[$0.name] == nil }, for: .replacement)

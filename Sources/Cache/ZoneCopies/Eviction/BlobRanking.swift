@@ -52,6 +52,8 @@ final class BlobRanking: Sendable {
     /// Notes a change to the store or to the neighbors.
     func invalidate() { state.withLock { $0.hasChanged = true } }
 
+    var lastCensus: Census { state.withLock { $0.census } }
+
     func forget(_ keys: [Int64]) { state.withLock { for key in keys { $0.census.remove(key) } } }
 
     /// Returns a census that is as recent as its cost allows. A write may be waiting, so the previous census

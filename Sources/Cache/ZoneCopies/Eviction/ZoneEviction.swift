@@ -6,7 +6,7 @@ package import PullThrough
 package import Support
 internal import Synchronization
 
-/// Makes a store evict in the order in which its zone can spare the content, and hands the content that it
+/// Makes a store evict in the order of the value that its copies have for the zone, and hands the content that it
 /// cannot keep over to its neighbors (Sources/Cache/copies.md).
 package final class ZoneEviction: Sendable {
     /// Offers references to the neighbors at once, and returns when they have taken or refused them. The result
@@ -18,6 +18,8 @@ package final class ZoneEviction: Sendable {
         /// Until this time, no write waits for a handover.
         var pausedUntil: ContinuousClock.Instant?
         var isHandingOverAhead = false
+        /// The next victim when it was last looked for.
+        var victim: CopyRoom.Victim?
     }
 
     /// How long a write waits for a handover.
@@ -33,11 +35,13 @@ package final class ZoneEviction: Sendable {
     private let queries: HolderQueries
     private let ranking: BlobRanking
     private let keys: NameKeys
+    let uses: ZoneUses
     private let state = Mutex(State())
 
     package init(coordinator: FetchCoordinator, view: ZoneView) {
         (store, unstored, self.view) = (coordinator.store, coordinator.unstored, view)
         keys = NameKeys(names: view.names)
+        uses = ZoneUses(view: view)
         queries = HolderQueries(view: view)
         ranking = BlobRanking(view: view, queries: queries)
         store.observe { [weak ranking] _ in ranking?.invalidate() }
@@ -59,57 +63,87 @@ package final class ZoneEviction: Sendable {
 
     // MARK: room for copies
 
-    /// Returns the bytes that the store can give to copies.
-    package func room() async -> CopyRoom { await room(evictable: ranking.bytes()) }
-
-    private func room(evictable bytes: [CopyStanding: Int64]) async -> CopyRoom {
+    /// Returns what the store can give to copies.
+    package func room() async -> CopyRoom {
         guard store.refusal == nil, let levels = try? await store.usageLevels() else {
             return CopyRoom(free: 0, surplus: 0, duplicate: 0)
         }
+        let bytes = await ranking.bytes()
         return CopyRoom(
             free: levels.low - store.usedBytes, surplus: bytes[.surplus, default: 0],
-            duplicate: bytes[.secondary, default: 0] + bytes[.primary, default: 0])
+            duplicate: bytes[.secondary, default: 0] + bytes[.primary, default: 0],
+            // Ordering a store takes memory, which one that is half empty does not need.
+            victim: store.usedBytes > levels.low / 2 ? await nextVictim() : nil)
     }
 
-    /// Evicts just enough, and nothing above `standing`, for `bytes` more to fit below the low watermark. It
-    /// never evicts an only copy.
-    /// - Returns: false if that is not possible.
-    package func makeRoom(for bytes: Int64, displacing standing: CopyStanding) async -> Bool {
-        guard store.refusal == nil else { return false }
+    /// While the store evicts, the previous victim stands in.
+    private func nextVictim() async -> CopyRoom.Victim? {
+        let census = ranking.lastCensus
+        let found = try? await store.previewEviction { round -> [CopyRoom.Victim] in
+            var eviction = eviction(round, by: view.values(), census: census)
+            return try await eviction.victims(of: 1).prefix(1).map { victim, _ in
+                CopyRoom.Victim(use: victim.candidate.use.shifted(by: -round.now), standing: victim.standing)
+            }
+        }
+        return state.withLock { state in
+            if let found { state.victim = found.first }
+            return state.victim
+        }
+    }
+
+    /// Makes room below the low watermark for copies, each of which displaces only what is clearly less valuable.
+    /// - Parameter demands: the most valuable first.
+    /// - Returns: for each of them, whether it fits.
+    func makeRoom(for demands: [(bytes: Int64, value: CopyValue)], by values: ValueRule) async -> [Bool] {
+        let refused = demands.map { _ in false }
+        guard store.refusal == nil, !demands.isEmpty else { return refused }
         do {
-            let target = try await store.usageLevels().low - bytes
-            if store.usedBytes <= target { return true }
-            guard await room(evictable: try await ranking.census().bytes).fits(bytes, displacing: standing)
-            else {
-                return false
+            let low = try await store.usageLevels().low
+            if store.usedBytes + demands.reduce(0, { $0 + $1.bytes }) <= low { return demands.map { _ in true } }
+            var fitting = refused
+            try await store.evict { round in
+                try await evicting(round, by: values) { eviction in
+                    var target = low
+                    for (index, demand) in demands.enumerated() {
+                        let excess = try await round.used() + demand.bytes - target
+                        if excess > 0 {
+                            let victims = try await eviction.victims(of: excess, below: demand.value)
+                            guard victims.reduce(0, { $0 + $1.victim.candidate.size }) >= excess else { continue }
+                            try await eviction.evict(downTo: target - demand.bytes, below: demand.value)
+                        }
+                        fitting[index] = try await round.used() + demand.bytes <= target
+                        if fitting[index] { target -= demand.bytes }
+                    }
+                    return target
+                }
             }
-            return try await store.evict(toward: target) { round in
-                try await evicting(round) { _ = try await $0.evict(upTo: standing) }
-            }
+            return fitting
         } catch {
             view.logger.warning("failed to make room for a copy: \(error)")
-            return false
+            return refused
         }
+    }
+
+    private func eviction(_ round: EvictionRound, by values: ValueRule, census: BlobRanking.Census) -> ValueEviction {
+        ValueEviction(round, by: values, census: census, view: view, ranking: ranking, queries: queries, uses: uses)
     }
 
     private func evicting<Result>(
-        _ round: EvictionRound, _ body: (inout DuplicateEviction) async throws -> Result
+        _ round: EvictionRound, by values: ValueRule, _ body: (inout ValueEviction) async throws -> Result
     ) async throws -> Result {
-        var dropped: [Int64] = []
-        // The census is changed only after its last use, because the change would copy it.
-        defer { ranking.forget(dropped) }
-        var duplicates = try await DuplicateEviction(round, view: view, ranking: ranking, queries: queries)
-        defer { dropped = duplicates.dropped }
-        return try await body(&duplicates)
+        var eviction = eviction(round, by: values, census: try await ranking.census())
+        defer { ranking.forget(eviction.dropped) }
+        return try await body(&eviction)
     }
 
-    /// The size of the largest new content that a neighbor can take.
-    private var largestRoom: Int64 {
-        guard view.rule.copies > 1 else { return 0 }
-        return view.neighbors.filter(queries.counts).compactMap(\.room).map {
-            $0.free + $0.surplus + $0.duplicate
-        }
-        .reduce(0, max)
+    /// Returns whether a neighbor may take an only copy.
+    private func hasPlace(for size: Int64, of value: CopyValue, by values: ValueRule, isPrivate: Bool) -> Bool {
+        view.rule.copies > 1
+            && view.neighbors.contains { neighbor in
+                queries.counts(neighbor) && (!isPrivate || neighbor.member.roles.contains(.private))
+                    && size <= neighbor.profile.capacity
+                    && neighbor.room?.mayTake(size, of: value, by: values, isNew: true) == true
+            }
     }
 }
 
@@ -118,33 +152,42 @@ package final class ZoneEviction: Sendable {
 extension ZoneEviction: EvictionAdvisor {
     package func advise(_ round: EvictionRound) async throws -> Int64 {
         guard !possibleHolders.isEmpty else { return round.target }
-        return try await evicting(round) { duplicates in
-            if try await duplicates.evict(upTo: .primary) { return round.target }
-            try await duplicates.searchNewest()
-            if try await duplicates.evict(upTo: .primary) { return round.target }
+        let values = view.values()
+        return try await evicting(round, by: values) { eviction in
+            // A neighbor that is slow to respond, or not measured yet, may have duplicates or room soon.
+            let isUncertain = !possibleHolders.allSatisfy(queries.counts)
+            let movable = try await eviction.evict(downTo: round.target) { victim, blob in
+                let shared = keys.shared(blob.references)
+                let isPrivate = !shared.contains { $0.access == .public }
+                return isUncertain
+                    || !shared.isEmpty && hasPlace(for: blob.size, of: victim.value, by: values, isPrivate: isPrivate)
+            }
+            guard !movable.isEmpty else { return round.target }
             let margin = min((round.limit - round.target) / 3, Self.marginLimit)
             let needed = try await round.used() > round.limit ? round.limit - margin : round.limit
-            let zoneHasRoom = try await handOver(&duplicates, needing: needed)
-            // A neighbor that is slow to respond, or not measured yet, may have duplicates or room soon.
-            return zoneHasRoom || !possibleHolders.allSatisfy(queries.counts) ? needed : round.target
+            let isTaken = try await handOver(movable, &eviction, needing: needed)
+            let usage = isTaken || isUncertain ? needed : round.target
+            try await eviction.evict(downTo: usage)
+            return usage
         }
     }
 
     private var possibleHolders: [Neighbor] {
-        view.neighbors.filter { neighbor in
-            if case .remote = neighbor.locality {
-                false
-            } else {
-                !view.isEarlierRelease(neighbor.member.node)
-            }
-        }
+        view.neighbors.filter { !$0.locality.isRemote && !view.isEarlierRelease($0.member.node) }
     }
 
-    /// Has the next only copies copied to neighbors. It waits for those that must go to reach a usage of `needed`,
-    /// and evicts them. The others are copied in the background, and are duplicates in the next round.
-    /// - Returns: whether a neighbor has room for any of them.
-    private func handOver(_ duplicates: inout DuplicateEviction, needing needed: Int64) async throws -> Bool {
-        let urgent = try await nextOnlyCopies(duplicates, downTo: needed)
+    /// Has only copies copied to neighbors. It waits for those that must go to reach a usage of `needed`, and evicts
+    /// them. The others are copied in the background, and are duplicates in the next round.
+    /// - Returns: false if the neighbors have responded and taken nothing.
+    private func handOver(_ blobs: [EvictableBlob], _ eviction: inout ValueEviction, needing needed: Int64)
+        async throws -> Bool
+    {
+        var excess = try await eviction.round.used() - needed
+        let urgent = Array(
+            blobs.prefix(EvictionRequest.blobLimit).prefix { blob in
+                defer { excess -= blob.size }
+                return excess > 0
+            })
         let now = view.clock.now
         if !urgent.isEmpty, state.withLock({ $0.pausedUntil ?? now <= now }) {
             let done = OneShot<Void>()
@@ -153,48 +196,19 @@ extension ZoneEviction: EvictionAdvisor {
                 done.fulfil(())
             }
             try? await done.value(until: view.clock.now + Self.handoverTimeout, clock: view.clock)
-            let isTaken = await duplicates.search(urgent)
-            // The neighbors have responded and taken nothing, so their room is of no use.
+            let isTaken = await eviction.search(urgent)
             if !isTaken, done.current != nil { return false }
             if done.current == nil { state.withLock { $0.pausedUntil = view.clock.now + Self.handoverPause } }
-            try await duplicates.evict(upTo: .primary)
+            try await eviction.dropDuplicates(urgent)
         }
-        let next = try await nextOnlyCopies(duplicates, downTo: duplicates.round.target)
+        let next = blobs.dropFirst(urgent.count)
         if !next.isEmpty, !state.withLock({ exchange(&$0.isHandingOverAhead, with: true) }) {
             Task {
                 _ = await take(next.flatMap(\.references))
                 state.withLock { $0.isHandingOverAhead = false }
             }
         }
-        return !urgent.isEmpty || !next.isEmpty
-    }
-
-    /// Returns the only copies that the policy would evict to reach a usage, and that a neighbor could take.
-    private func nextOnlyCopies(_ duplicates: DuplicateEviction, downTo usage: Int64) async throws
-        -> [EvictableBlob]
-    {
-        let (excess, largest) = (try await duplicates.round.used() - usage, largestRoom)
-        guard excess > 0, largest > 0 else { return [] }
-        let takesPrivate = view.neighbors.contains {
-            queries.counts($0) && $0.room != nil && $0.member.roles.contains(.private)
-        }
-        // The store passes over a blob that is being read, and evicts the next one instead.
-        var busy: Set<Int64> = []
-        while true {
-            let nominated = try await duplicates.round.nominate(
-                bytes: excess, limit: EvictionRequest.blobLimit
-            ) {
-                !busy.contains($0) && duplicates.standing(of: $0) == .only
-                    && duplicates.size(of: $0) <= largest
-            }
-            let passedOver = Set(nominated.keys).subtracting(nominated.blobs.map(\.key))
-            if passedOver.isEmpty || busy.count >= EvictionRequest.blobLimit {
-                return nominated.blobs.filter { blob in
-                    keys.shared(blob.references).contains { $0.access == .public || takesPrivate }
-                }
-            }
-            busy.formUnion(passedOver)
-        }
+        return true
     }
 }
 
@@ -202,7 +216,10 @@ extension ZoneEviction: EvictionAdvisor {
 
 extension ZoneEviction: UnstoredContent.Recipient {
     package func accepts(_ name: ReferenceName, size: Int64) -> Bool {
-        view.names.kind(of: name) != .own && max(size, 1) <= largestRoom
+        let values = view.values()
+        let value = values.value(of: ContentUse(last: 0), as: .only, at: 0)
+        return view.names.kind(of: name) != .own
+            && hasPlace(for: max(size, 1), of: value, by: values, isPrivate: false)
     }
 
     package func take(_ references: [Reference]) async -> PeerName? {

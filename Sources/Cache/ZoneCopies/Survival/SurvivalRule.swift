@@ -62,6 +62,6 @@ package struct SurvivalRule: Sendable {
         if item.needsTrust, !members[0].isTrusted { return .notTrusted }
         let rooms = readers.compactMap(\.room)
         if rooms.isEmpty { return .copyingOff }
-        return rooms.contains { $0.fits(item.size, displacing: .surplus) } ? .copying : .noRoom
+        return rooms.contains { item.size <= $0.free + $0.surplus } ? .copying : .noRoom
     }
 }

@@ -1,3 +1,4 @@
+package import ChunkStore
 package import CopyPlacement
 package import Support
 
@@ -23,23 +24,36 @@ package struct StoreDeclaration: Hashable, Sendable {
             guard size.magnitude <= Self.byteLimit else { throw .malformed("invalid store size \(size)") }
             sizes.append(size)
         }
-        let room = CopyRoom(free: sizes[1], surplus: sizes[2], duplicate: sizes[3])
+        let victim = flags & 4 != 0 ? try CopyRoom.Victim(trailing: &reader) : nil
+        let room = CopyRoom(free: sizes[1], surplus: sizes[2], duplicate: sizes[3], victim: victim)
         self.init(capacity: sizes[0], isSteady: flags & 1 != 0, room: flags & 2 != 0 ? room : nil)
     }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
-        writer.write(UInt8((isSteady ? 1 : 0) | (room == nil ? 0 : 2)))
+        writer.write(UInt8((isSteady ? 1 : 0) | (room == nil ? 0 : 2) | (room?.victim == nil ? 0 : 4)))
         let sizes: [Int64] = [capacity, room?.free ?? 0, room?.surplus ?? 0, room?.duplicate ?? 0]
         for size in sizes {
             writer.write(min(max(size, -Self.byteLimit), Self.byteLimit))
         }
+        room?.victim?.write(to: &writer)
         return writer.bytes
     }
 }
 
 /// A request to `PeerService.storeProfile` (Sources/Gossip/wire-formats.md, "Store profiles").
 package enum ProfileRequest: Hashable, Sendable {
+    /// The use of a blob, which is named by its inventory ID. The present is at time 0.
+    package struct Use: Hashable, Sendable {
+        package let item: UInt64
+        package let use: ContentUse
+
+        package init(item: UInt64, use: ContentUse) {
+            self.item = item
+            self.use = use
+        }
+    }
+
     /// Carries the caller's declaration. The reply is the receiver's.
     case exchange(StoreDeclaration)
     /// Asks for this many zero bytes, to measure the link.
@@ -48,7 +62,10 @@ package enum ProfileRequest: Hashable, Sendable {
     case survival
     /// Asks for the receiver's holdings from an offset. `known` is the version that the caller has, or 0.
     case holdings(known: UInt64, offset: Int)
+    /// Reports what has been pulled through the caller.
+    case uses([Use])
 
+    static let useLimit = 4096
     static let paddingLimit = 1 << 20
 
     /// Returns nil for a request of a later release. Bytes after the known fields are ignored.
@@ -59,6 +76,12 @@ package enum ProfileRequest: Hashable, Sendable {
         case 2: self = .padding(Int(try reader.readNumber(limit: UInt64(Self.paddingLimit))))
         case 3: self = .survival
         case 4: self = .holdings(known: try reader.read(), offset: try reader.readCount(limit: 1 << 30))
+        case 5:
+            var uses: [Use] = []
+            for _ in 0..<(try reader.readCount(limit: Self.useLimit)) {
+                uses.append(Use(item: try reader.read(), use: try ContentUse(from: &reader)))
+            }
+            self = .uses(uses)
         default: return nil
         }
     }
@@ -76,6 +99,14 @@ package enum ProfileRequest: Hashable, Sendable {
             writer.write(known)
             writer.writeNumber(offset)
             return [4] + writer.bytes
+        case .uses(let uses):
+            var writer = WireWriter()
+            writer.writeNumber(uses.count)
+            for entry in uses {
+                writer.write(entry.item)
+                entry.use.write(to: &writer)
+            }
+            return [5] + writer.bytes
         }
     }
 }

@@ -26,6 +26,10 @@ package final class ZoneView: Sendable {
         var room: RoomSource?
         var survival: (@Sendable () async -> PeerReply)?
         var holdings: HoldingsSource?
+        var uses: (@Sendable ([ProfileRequest.Use], NodeID) -> Void)?
+        var hasOutage: (@Sendable () -> Bool)?
+        /// When each local member went missing.
+        var absent: [NodeID: ContinuousClock.Instant] = [:]
     }
 
     /// The number of IDs that are looked up in one turn of the gossip loop.
@@ -34,6 +38,8 @@ package final class ZoneView: Sendable {
     /// How often the node looks for changes that gossip does not report. It sends nothing to do so.
     private static let checkInterval = Duration.seconds(10)
     private static let gossipLag = Duration.seconds(20)
+    /// How long a missing member is expected back with its content.
+    private static let absence = Duration.seconds(3600)
 
     let network: PeerNetwork
     let store: ChunkStore
@@ -112,6 +118,30 @@ package final class ZoneView: Sendable {
     func setHoldingsSource(_ source: @escaping HoldingsSource) {
         state.withLock { $0.holdings = source }
     }
+
+    func setUsesHandler(_ handler: @escaping @Sendable ([ProfileRequest.Use], NodeID) -> Void) {
+        state.withLock { $0.uses = handler }
+    }
+
+    /// Sets the function that tells whether an upstream is unreachable.
+    package func setOutageSource(_ source: @escaping @Sendable () -> Bool) {
+        state.withLock { $0.hasOutage = source }
+    }
+
+    /// Whether an only copy might not be replaced, because an upstream or a holder is out of reach.
+    var isCutOff: Bool {
+        let now = clock.now
+        if state.withLock({ $0.absent.values.contains { now - $0 < Self.absence } }) { return true }
+        return state.withLock { $0.hasOutage }?() ?? false
+    }
+
+    /// - Parameter isCutOff: whether a neighbor has reported an outage.
+    func values(isCutOff: Bool = false) -> ValueRule {
+        ValueRule(copies: rule.copies, isCutOff: isCutOff || self.isCutOff)
+    }
+
+    /// Tells the observers that content has gained value.
+    func noteUses() { for observer in state.withLock({ $0.observers }) { observer() } }
 
     /// Calls `handler` whenever the zone's members, their profiles or their inventories have changed. It may
     /// run on the gossip loop, and must return quickly.
@@ -209,7 +239,11 @@ package final class ZoneView: Sendable {
                 _ = try? await isStale.wait(within: wake - clock.now, clock: clock) { $0 }
             }
         }
-        state.withLock { ($0.observers, $0.room, $0.survival, $0.holdings) = ([], nil, nil, nil) }
+        state.withLock { state in
+            (state.observers, state.room, state.survival, state.holdings) = ([], nil, nil, nil)
+            state.uses = nil
+            state.hasOutage = nil
+        }
     }
 
     private var members: [MemberView] {
@@ -269,6 +303,10 @@ package final class ZoneView: Sendable {
             let before = state.dropped.values.reduce(0) { $0 + $1.count }
             state.dropped = state.dropped.mapValues { $0.filter { $0.value > now } }.filter {
                 !$0.value.isEmpty
+            }
+            state.absent = state.absent.filter { !live.contains($0.key) && now - $0.value < Self.absence }
+            for (node, record) in state.records where !live.contains(node) && record.declaration != nil {
+                state.absent[node] = state.absent[node] ?? now
             }
             state.records = state.records.filter { live.contains($0.key) || $0.value.isBusy }
             var free = Self.stepsAtOnce - state.records.values.count(where: \.isBusy)
@@ -346,6 +384,12 @@ package final class ZoneView: Sendable {
         case .survival: return await state.withLock { $0.survival }?() ?? .busy(1000)
         case .holdings(let known, let offset):
             return await state.withLock { $0.holdings }?(known, offset, peer) ?? .busy(1000)
+        case .uses(let uses):
+            guard neighbors.contains(where: { $0.member.node == peer.id && $0.locality == .local }) else {
+                return .denied("uses are shared only between local members")
+            }
+            state.withLock { $0.uses }?(uses, peer.id)
+            return .ok([])
         case nil: return .unsupported
         }
     }

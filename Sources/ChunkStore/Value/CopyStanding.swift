@@ -1,5 +1,5 @@
-/// How much the zone needs one node's copy of an item. A node evicts in this order.
-package enum CopyStanding: Int, CaseIterable, Comparable, Sendable {
+/// The place of one node's copy among the zone's copies of an item.
+package enum CopyStanding: UInt8, CaseIterable, Comparable, Sendable {
     /// Enough members that outrank this node have the item.
     case surplus
     /// A member that outranks this node has the item, but the zone would be short of a copy without this one.
