@@ -492,7 +492,10 @@ let testSuites: [Target] = [
         ]),
     tests(
         "ZoneSimulationTests",
-        ["Support", "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "CopyPlacement", "ZoneCopies", "ServerTesting"],
+        [
+            "Support", "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "CopyPlacement", "ZoneCopies",
+            "ServerTesting",
+        ],
         optimized),
     tests("DownloadSimulationTests", ["DownloadSimulation", "ServerTesting"]),
     tests("BandwidthTests", ["Support", "Bandwidth"]),

@@ -24,7 +24,8 @@ extension ChunkStore {
     }
 
     /// Lets `body` look at the order of eviction. It must evict nothing.
-    package func previewEviction<Result: Sendable>(_ body: (EvictionRound) async throws -> Result) async throws
+    package func previewEviction<Result: Sendable>(_ body: (EvictionRound) async throws -> Result)
+        async throws
         -> Result?
     {
         let evictor = maintenance.evictor

@@ -49,7 +49,9 @@ extension ChunkStore {
         let ledger = maintenance.evictor.uses
         let now = environment.clock.milliseconds()
         return try await index.readers.read { connection in
-            try digests.map { try connection.blob($0).map { try ledger.use(of: $0, in: connection).shifted(by: -now) } }
+            try digests.map {
+                try connection.blob($0).map { try ledger.use(of: $0, in: connection).shifted(by: -now) }
+            }
         }
     }
 

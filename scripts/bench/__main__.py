@@ -21,6 +21,7 @@ SECTIONS = {
     "updates": "updates", "fleet": "fleet", "enrollment": "enrollment", "security": "security", "bucket": "bucket",
     "kubernetes": "kubernetes", "update-kinds": "update_kinds", "update-links": "update_links", "journey": "journey",
     "link": "link", "far": "far", "zone": "zone", "peers": "peers", "lan": "lan", "aged": "aged",
+    "steady": "steady",
 }
 
 

@@ -90,8 +90,9 @@ class Node:
         self.program: Program
         self.configure()
 
-    def configure(self, store: str = "") -> None:
+    def configure(self, store: str = "", copies: int = 1, has_modules: bool = False) -> None:
         """`store` has the keys of that table. With one copy in a zone, a neighbor gets a layer only when it pulls."""
+        proxy = f"http://127.0.0.1:{self.upstream_port}" if has_modules else "off"
         servers.write(str(self.folder / "node.toml"), f"""sumdb = []
 [node]
 name = "{self.folder.name}"
@@ -100,13 +101,13 @@ listen = ["127.0.0.1:{self.port}"]
 [store]
 {store}
 [go]
-upstreams = "off"
+upstreams = "{proxy}"
 [[registry.upstream]]
 name = "{REGISTRY}"
 url = "http://127.0.0.1:{self.upstream_port}"
 [cluster]
 listen = "127.0.0.1:{self.cluster_port}"
-copies = 1
+copies = {copies}
 """)
 
     def command(self, *words: str, stdin: str | None = None) -> str:

@@ -52,7 +52,8 @@ package struct CopyRule: Hashable, Sendable {
         return candidates.filter {
             size <= $0.profile.capacity && $0.room.mayTake(size, of: value, by: rule, isNew: isNew)
         }.sorted { left, right in
-            loss(left) == loss(right) ? left.profile.outranks(right.profile, for: group) : loss(left) < loss(right)
+            loss(left) == loss(right)
+                ? left.profile.outranks(right.profile, for: group) : loss(left) < loss(right)
         }.map(\.profile)
     }
 }

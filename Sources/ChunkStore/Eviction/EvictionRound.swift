@@ -52,7 +52,9 @@ package final class EvictionRound: Sendable {
         guard let row = try await evictor.index.readers.read({ try $0.blob(blob.digest) }),
             let candidate = candidates([row.id]).first, !evictor.isBusy(row.digest)
         else { return false }
-        if isLastCopy, row.location == .file, try await evictor.deduplicateInstead(row, candidate, isPaced: false) {
+        if isLastCopy, row.location == .file,
+            try await evictor.deduplicateInstead(row, candidate, isPaced: false)
+        {
             return false
         }
         guard !evictor.isBusy(row.digest), try await evictor.drop(row, pins: try await currentPins()) else {
@@ -114,7 +116,9 @@ extension Evictor {
     func evictable(_ keys: [Int64], pins: PinnedContent) async throws -> [EvictableBlob] {
         try await index.readers.read { connection in
             try connection.blobs(ids: keys).compactMap { row in
-                guard try !connection.isNeeded(row), try connection.isEvictable(row, by: pins) else { return nil }
+                guard try !connection.isNeeded(row), try connection.isEvictable(row, by: pins) else {
+                    return nil
+                }
                 return EvictableBlob(
                     key: row.id, digest: row.digest, size: row.size,
                     references: try connection.references(ofBlob: row.id))

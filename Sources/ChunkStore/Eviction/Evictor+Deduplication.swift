@@ -152,17 +152,23 @@ extension Evictor {
     /// blobs frees little, but each later one frees almost as much as eviction would, and no content is lost.
     /// - Parameter isPaced: whether to wait for the budget of CPU time while nobody waits for the eviction. The time is
     ///   charged in any case.
-    func deduplicateInstead(_ victim: BlobRow, _ candidate: EvictionCandidate, isPaced: Bool) async throws -> Bool {
+    func deduplicateInstead(_ victim: BlobRow, _ candidate: EvictionCandidate, isPaced: Bool) async throws
+        -> Bool
+    {
         // Skip deduplication if a disk error hides how much is shared.
         let indexer = selective.chunkIndexer
         guard let sharing = try? await environment.pool.run({ indexer.sharingHere(of: victim) }),
             sharing.bytes * 2 >= victim.size, !(sharing.isLayer && throttle.isHurried)
         else { return false }
-        return try await selective.turns.interrupt { try await deduplicate(victim, candidate, isPaced: isPaced) }
+        return try await selective.turns.interrupt {
+            try await deduplicate(victim, candidate, isPaced: isPaced)
+        }
             ?? false
     }
 
-    private func deduplicate(_ victim: BlobRow, _ candidate: EvictionCandidate, isPaced: Bool) async throws -> Bool {
+    private func deduplicate(_ victim: BlobRow, _ candidate: EvictionCandidate, isPaced: Bool) async throws
+        -> Bool
+    {
         let throttle = throttle
         let gate = gate
         do {

@@ -8,7 +8,8 @@ extension Evictor {
         do { try await uses.update() } catch {
             // Uses affect only the order of eviction, which must still free space.
             environment.logger.log(
-                level: .ofUnstored(error), "failed to record the use of content", metadata: ["reason": "\(error)"])
+                level: .ofUnstored(error), "failed to record the use of content",
+                metadata: ["reason": "\(error)"])
         }
         try await catchUp()
         try await reorder()
@@ -35,7 +36,9 @@ extension Evictor {
                         candidate.size = known.size
                         candidate.share = known.share
                     }
-                    if state.policy[row.id] != candidate, row.id <= state.lastRow { state.policy.insert(candidate) }
+                    if state.policy[row.id] != candidate, row.id <= state.lastRow {
+                        state.policy.insert(candidate)
+                    }
                 }
             }
         }
@@ -75,7 +78,8 @@ extension Evictor {
                 state.lastRow = max(state.lastRow, rows.last?.id ?? 0)
                 for partial in parked where state.policy[-partial.id] == nil {
                     state.policy.insert(
-                        EvictionCandidate(key: -partial.id, size: partial.reserved, use: ContentUse(last: now)))
+                        EvictionCandidate(
+                            key: -partial.id, size: partial.reserved, use: ContentUse(last: now)))
                     state.partials.append(partial.id)
                 }
             }

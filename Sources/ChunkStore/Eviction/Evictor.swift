@@ -204,10 +204,13 @@ final class Evictor: SpaceReclaimer {
         for selection in [Selection.unneeded, .all] {
             try await reorder()
             var pins = try await self.pins()
-            var evictsSmallObjects = selection == .unneeded ? try await hasEvictableFile(pins, sparesBases) : false
+            var evictsSmallObjects =
+                selection == .unneeded ? try await hasEvictableFile(pins, sparesBases) : false
             while try await usedAfterCompaction() > target {
                 pins = try await self.pins(since: pins)
-                guard let victim = try await chooseVictim(pins: pins, among: selection, sparesBases: sparesBases)
+                guard
+                    let victim = try await chooseVictim(
+                        pins: pins, among: selection, sparesBases: sparesBases)
                 else { break }
                 switch victim {
                 case .partial(let digest): try await ingests.discardParked(digest)
@@ -220,7 +223,8 @@ final class Evictor: SpaceReclaimer {
                             return true
                         }
                     }
-                    pins = try await evict(row, candidate, pins: pins, sparesBases: sparesBases, isPaced: isPaced)
+                    pins = try await evict(
+                        row, candidate, pins: pins, sparesBases: sparesBases, isPaced: isPaced)
                 }
             }
             if try await usedAfterCompaction() <= target { return false }
@@ -235,7 +239,9 @@ final class Evictor: SpaceReclaimer {
         _ row: BlobRow, _ candidate: EvictionCandidate, pins known: PinnedContent, sparesBases: Bool = true,
         isPaced: Bool = false
     ) async throws -> PinnedContent {
-        if row.location == .file, try await deduplicateInstead(row, candidate, isPaced: isPaced) { return known }
+        if row.location == .file, try await deduplicateInstead(row, candidate, isPaced: isPaced) {
+            return known
+        }
         // An attempt to deduplicate can take minutes, in which the victim may be opened or pinned.
         let pins = try await pins(since: known)
         if isBusy(row.digest, sparesBases: sparesBases) {
@@ -249,7 +255,8 @@ final class Evictor: SpaceReclaimer {
     private func hasEvictableFile(_ pins: PinnedContent, _ sparesBases: Bool) async throws -> Bool {
         try await index.readers.read { connection in
             try connection.blobsInFiles().contains { id in
-                guard let row = try connection.blob(id: id), !self.isBusy(row.digest, sparesBases: sparesBases)
+                guard let row = try connection.blob(id: id),
+                    !self.isBusy(row.digest, sparesBases: sparesBases)
                 else { return false }
                 return try connection.isEvictable(row, by: pins)
             }
@@ -257,7 +264,8 @@ final class Evictor: SpaceReclaimer {
     }
 
     /// If pinned or open layers fill the store, removing every manifest would not reach the watermark.
-    private func outlookOfSmallObjects(with victim: BlobRow, _ incoming: Int64, _ sparesBases: Bool) async throws
+    private func outlookOfSmallObjects(with victim: BlobRow, _ incoming: Int64, _ sparesBases: Bool)
+        async throws
         -> (reachesWatermark: Bool, helps: Bool)
     {
         let bytes = state.withLock { $0.policy.smallBytes } + victim.size
@@ -280,7 +288,9 @@ final class Evictor: SpaceReclaimer {
         return try await environment.pool.run { try !space.fits(incoming) && space.fits(incoming - bytes) }
     }
 
-    func chooseVictim(pins: PinnedContent, among selection: Selection, sparesBases: Bool = true) async throws -> Victim? {
+    func chooseVictim(pins: PinnedContent, among selection: Selection, sparesBases: Bool = true) async throws
+        -> Victim?
+    {
         return try await index.readers.read { connection in
             while true {
                 var failure: (any Error)?
@@ -288,7 +298,9 @@ final class Evictor: SpaceReclaimer {
                     state.policy.evict { candidate in
                         do {
                             if selection == .files, candidate.isSmall { return false }
-                            guard candidate.key > 0, let row = try connection.blob(id: candidate.key) else { return true }
+                            guard candidate.key > 0, let row = try connection.blob(id: candidate.key) else {
+                                return true
+                            }
                             if selection == .files, row.location != .file { return false }
                             if selection == .unneeded, try connection.isNeeded(row) { return false }
                             if self.isBusy(row.digest, sparesBases: sparesBases) { return false }

@@ -6,7 +6,9 @@ extension SQLiteConnection {
     func isNeeded(_ row: BlobRow) throws(StoreError) -> Bool {
         guard row.location == .record else { return false }
         // Thousands of names may share a "not found" blob.
-        let names = try all("SELECT name FROM refs WHERE blob = ? LIMIT 16", .integer(row.id)) { $0.text(0) ?? "" }
+        let names = try all("SELECT name FROM refs WHERE blob = ? LIMIT 16", .integer(row.id)) {
+            $0.text(0) ?? ""
+        }
         for name in names {
             if let user = Self.user(of: name) {
                 if try first("SELECT 1 FROM refs WHERE name = ?", .text(user), read: { _ in true }) != nil {

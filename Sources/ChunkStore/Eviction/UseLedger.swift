@@ -52,7 +52,8 @@ final class UseLedger: Sendable {
 
     func use(of row: BlobRow, in connection: SQLiteConnection) throws(StoreError) -> ContentUse {
         // An earlier release has only counted requests, several of which make one pull.
-        try recorded(row, in: connection)?.use ?? ContentUse(last: row.used, count: Double(min(row.hits, 6)) / 2)
+        try recorded(row, in: connection)?.use
+            ?? ContentUse(last: row.used, count: Double(min(row.hits, 6)) / 2)
     }
 
     private func recorded(_ row: BlobRow, in connection: SQLiteConnection) throws(StoreError) -> BlobUse? {
@@ -178,7 +179,8 @@ final class UseLedger: Sendable {
                 if let row {
                     let known = try self.recorded(row, in: connection)
                     // A part that has arrived for this pull has no use of its own.
-                    let isNew = known?.isPart != true && (0..<Self.pullDuration).contains(row.created - use.last)
+                    let isNew =
+                        known?.isPart != true && (0..<Self.pullDuration).contains(row.created - use.last)
                     if !isNew { part.use = try self.use(of: row, in: connection).merged(with: use) }
                 }
                 self.state.withLock { [part] state in
@@ -211,7 +213,8 @@ final class UseLedger: Sendable {
         let now = environment.clock.milliseconds()
         let due = state.withLock { state -> [Digest: BlobUse] in
             let isDue =
-                state.unwritten.count >= Self.pendingLimit || !(0..<Self.writeInterval).contains(now - state.written)
+                state.unwritten.count >= Self.pendingLimit
+                || !(0..<Self.writeInterval).contains(now - state.written)
             guard isForced || isDue else { return [:] }
             state.written = now
             return state.unwritten
@@ -221,7 +224,9 @@ final class UseLedger: Sendable {
                 for (digest, use) in batch { try stage.connection.setUse(use, of: digest) }
             }
             state.withLock { state in
-                for (digest, use) in batch where state.unwritten[digest] == use { state.unwritten[digest] = nil }
+                for (digest, use) in batch where state.unwritten[digest] == use {
+                    state.unwritten[digest] = nil
+                }
             }
         }
     }

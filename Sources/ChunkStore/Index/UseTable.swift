@@ -36,7 +36,8 @@ extension SQLiteConnection {
     /// Does nothing if the blob is not stored.
     func setUse(_ use: BlobUse, of digest: Digest) throws(StoreError) {
         try run(
-            "INSERT OR REPLACE INTO uses SELECT id, ?, ?, ? FROM blobs WHERE digest = ?", .integer(use.use.last),
+            "INSERT OR REPLACE INTO uses SELECT id, ?, ?, ? FROM blobs WHERE digest = ?",
+            .integer(use.use.last),
             .integer(Int64(use.use.count * Self.countScale)), .integer(use.isPart ? 1 : 0), .digest(digest))
     }
 }

@@ -21,10 +21,13 @@ struct ZoneComponents: Sendable {
     private let copier: ZoneCopier
 
     /// Call it before the cluster serves peers, which would take a missing service for an earlier release.
-    /// - Parameter intake: returns the intake of the current configuration.
+    /// - Parameters:
+    ///   - hasOutage: returns whether an upstream is unreachable.
+    ///   - intake: returns the intake of the current configuration.
     init(
         _ configuration: NodeConfiguration, cluster: ClusterRuntime, over persistent: PersistentComponents,
-        pins: ManagedPins, intake: @escaping @Sendable () -> (any CopyIntake)?
+        pins: ManagedPins, hasOutage: @escaping @Sendable () -> Bool,
+        intake: @escaping @Sendable () -> (any CopyIntake)?
     ) {
         let logger = persistent.output.logger("copies")
         let isOneSite =
@@ -38,6 +41,7 @@ struct ZoneComponents: Sendable {
             historyFile: cluster.files.path + "/uptime.json", isOneSite: isOneSite, logger: logger)
         eviction = ZoneEviction(coordinator: persistent.coordinator, view: view)
         view.setRoomSource { [weak eviction] in await eviction?.room() }
+        view.setOutageSource(hasOutage)
         let host = CopyHost(
             intake: intake,
             served: { [front = persistent.metrics.front] in (front.hits.total, front.bytes.total) },

@@ -226,7 +226,9 @@ final class CopyReceiver: Sendable {
 
     /// Makes room for the most valuable of the items, and returns those. The parts of an image have the same use, and
     /// are taken or refused together.
-    private func fitting(_ wanted: [Wanted], of offer: CopyOffer, _ outcomes: inout [CopyOutcome]) async -> [Wanted] {
+    private func fitting(_ wanted: [Wanted], of offer: CopyOffer, _ outcomes: inout [CopyOutcome]) async
+        -> [Wanted]
+    {
         let values = context.view.values(isCutOff: offer.isCutOff)
         let units = Dictionary(grouping: wanted.filter { $0.cost > 0 }) { offer.items[$0.index].knownUse }
             .map { use, parts in
@@ -240,7 +242,11 @@ final class CopyReceiver: Sendable {
         let demands = units.map { (bytes: $0.parts.reduce(0) { $0 + $1.cost }, value: $0.value) }
         var fitting = wanted.filter { $0.cost == 0 }
         for (unit, fits) in zip(units, await eviction.makeRoom(for: demands, by: values)) {
-            if fits { fitting += unit.parts } else { for part in unit.parts { outcomes[part.index] = .noRoom } }
+            if fits {
+                fitting += unit.parts
+            } else {
+                for part in unit.parts { outcomes[part.index] = .noRoom }
+            }
         }
         return fitting.sorted { $0.index < $1.index }
     }

@@ -176,7 +176,8 @@ struct CopySender: Sendable {
 
     /// Returns the key of a name's repository or module, whose content is placed together.
     private static func group(of name: ReferenceName) -> UInt64 {
-        let stem = RepositoryKey(name.text).map { String($0.repository) } ?? String(name.text.prefix { $0 != "@" })
+        let stem =
+            RepositoryKey(name.text).map { String($0.repository) } ?? String(name.text.prefix { $0 != "@" })
         return Digest(of: stem.utf8).bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 

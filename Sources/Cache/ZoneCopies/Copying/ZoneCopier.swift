@@ -81,7 +81,9 @@ package final class ZoneCopier: Sendable {
     package func run() async {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.receiver.run() }
-            group.addTask { await self.uses.run { [host = self.context.host] in host.served().bytes + host.served().hits } }
+            group.addTask {
+                await self.uses.run { [host = self.context.host] in host.served().bytes + host.served().hits }
+            }
             group.addTask { try? await self.followView() }
             group.addTask { try? await self.offerNewContent() }
             group.addTask { try? await self.announceRemovals() }

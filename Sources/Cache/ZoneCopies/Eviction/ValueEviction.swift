@@ -38,7 +38,8 @@ struct ValueEviction {
     private(set) var dropped: [Int64] = []
 
     init(
-        _ round: EvictionRound, by values: ValueRule, census: BlobRanking.Census, view: ZoneView, ranking: BlobRanking,
+        _ round: EvictionRound, by values: ValueRule, census: BlobRanking.Census, view: ZoneView,
+        ranking: BlobRanking,
         queries: HolderQueries, uses: ZoneUses
     ) {
         self.round = round
@@ -74,21 +75,29 @@ struct ValueEviction {
                 chosen.append(victim)
                 left -= victim.candidate.size
             }
-            if chosen.allSatisfy({ $0.key < 0 || byKey[$0.key] != nil }) { return chosen.map { ($0, byKey[$0.key]) } }
+            if chosen.allSatisfy({ $0.key < 0 || byKey[$0.key] != nil }) {
+                return chosen.map { ($0, byKey[$0.key]) }
+            }
         }
     }
 
     private func lowest(bytes: Int64) async throws -> [Victim] {
-        let only = try await round.lowest(bytes: bytes) { duplicates[$0.key] == nil && !skipped.contains($0.key) }
+        let only = try await round.lowest(bytes: bytes) {
+            duplicates[$0.key] == nil && !skipped.contains($0.key)
+        }
         let now = round.now
-        let all = (only + round.candidates(duplicates.keys.filter { !skipped.contains($0) })).map { candidate in
+        let all = (only + round.candidates(duplicates.keys.filter { !skipped.contains($0) })).map {
+            candidate in
             let standing = duplicates[candidate.key] ?? .only
             return Victim(
-                candidate: candidate, standing: standing, value: candidate.value(as: standing, by: values, at: now))
+                candidate: candidate, standing: standing,
+                value: candidate.value(as: standing, by: values, at: now))
         }
         var left = bytes
         return all.sorted {
-            ($0.value, $0.candidate.isSmall ? 1 : 0, $0.key) < ($1.value, $1.candidate.isSmall ? 1 : 0, $1.key)
+            ($0.value, $0.candidate.isSmall ? 1 : 0, $0.key) < (
+                $1.value, $1.candidate.isSmall ? 1 : 0, $1.key
+            )
         }.prefix { victim in
             defer { left -= victim.candidate.size }
             return left > 0
@@ -114,7 +123,9 @@ struct ValueEviction {
             guard !victims.isEmpty else { return spared }
             let shared = victims.filter { $0.victim.standing != .only }.compactMap(\.blob)
             if !shared.isEmpty {
-                for batch in shared.batches(of: EvictionRequest.blobLimit) { try await dropDuplicates(Array(batch)) }
+                for batch in shared.batches(of: EvictionRequest.blobLimit) {
+                    try await dropDuplicates(Array(batch))
+                }
             } else if !hasSearchedNewest {
                 try await searchNewest()
             } else {
@@ -180,7 +191,8 @@ struct ValueEviction {
         for (victim, item) in zip(due, items) {
             let key = victim.blob.key
             duplicates[key] = nil
-            guard promised.contains(key) || victim.blob.references.isEmpty, queries.marks.withLock({ $0.commit(item) })
+            guard promised.contains(key) || victim.blob.references.isEmpty,
+                queries.marks.withLock({ $0.commit(item) })
             else { continue }
             skipped.insert(key)
             if try await round.drop(victim.blob) { dropped.append(key) }

@@ -99,7 +99,9 @@ package final class ZoneEviction: Sendable {
         guard store.refusal == nil, !demands.isEmpty else { return refused }
         do {
             let low = try await store.usageLevels().low
-            if store.usedBytes + demands.reduce(0, { $0 + $1.bytes }) <= low { return demands.map { _ in true } }
+            if store.usedBytes + demands.reduce(0, { $0 + $1.bytes }) <= low {
+                return demands.map { _ in true }
+            }
             var fitting = refused
             try await store.evict { round in
                 try await evicting(round, by: values) { eviction in
@@ -108,7 +110,9 @@ package final class ZoneEviction: Sendable {
                         let excess = try await round.used() + demand.bytes - target
                         if excess > 0 {
                             let victims = try await eviction.victims(of: excess, below: demand.value)
-                            guard victims.reduce(0, { $0 + $1.victim.candidate.size }) >= excess else { continue }
+                            guard victims.reduce(0, { $0 + $1.victim.candidate.size }) >= excess else {
+                                continue
+                            }
                             try await eviction.evict(downTo: target - demand.bytes, below: demand.value)
                         }
                         fitting[index] = try await round.used() + demand.bytes <= target
@@ -124,8 +128,11 @@ package final class ZoneEviction: Sendable {
         }
     }
 
-    private func eviction(_ round: EvictionRound, by values: ValueRule, census: BlobRanking.Census) -> ValueEviction {
-        ValueEviction(round, by: values, census: census, view: view, ranking: ranking, queries: queries, uses: uses)
+    private func eviction(_ round: EvictionRound, by values: ValueRule, census: BlobRanking.Census)
+        -> ValueEviction
+    {
+        ValueEviction(
+            round, by: values, census: census, view: view, ranking: ranking, queries: queries, uses: uses)
     }
 
     private func evicting<Result>(
@@ -137,7 +144,8 @@ package final class ZoneEviction: Sendable {
     }
 
     /// Returns whether a neighbor may take an only copy.
-    private func hasPlace(for size: Int64, of value: CopyValue, by values: ValueRule, isPrivate: Bool) -> Bool {
+    private func hasPlace(for size: Int64, of value: CopyValue, by values: ValueRule, isPrivate: Bool) -> Bool
+    {
         view.rule.copies > 1
             && view.neighbors.contains { neighbor in
                 queries.counts(neighbor) && (!isPrivate || neighbor.member.roles.contains(.private))
@@ -160,7 +168,8 @@ extension ZoneEviction: EvictionAdvisor {
                 let shared = keys.shared(blob.references)
                 let isPrivate = !shared.contains { $0.access == .public }
                 return isUncertain
-                    || !shared.isEmpty && hasPlace(for: blob.size, of: victim.value, by: values, isPrivate: isPrivate)
+                    || !shared.isEmpty
+                        && hasPlace(for: blob.size, of: victim.value, by: values, isPrivate: isPrivate)
             }
             guard !movable.isEmpty else { return round.target }
             let margin = min((round.limit - round.target) / 3, Self.marginLimit)
