@@ -75,7 +75,7 @@ class Site:
 
     def copied(self) -> int:
         pages = b"".join(client.get(node.port, "/metrics")[2] for node in self.nodes).decode()
-        counts = re.findall(r"^edgenode_copy_bytes_received_total (\d+)$", pages, re.MULTILINE)
+        counts = re.findall(r"^edgenode_copies_received_bytes_total (\d+)$", pages, re.MULTILINE)
         if len(counts) != len(self.nodes):
             raise Failed("a node does not count its copies")
         return sum(map(int, counts))

@@ -38,7 +38,7 @@ struct EvictionAdvisorTests {
         #expect(spare.count == 3)
         store.setEvictionAdvisor(
             Advisor { [spare] round in
-                for blob in try await round.nominate(bytes: .max, limit: .max, among: spare.contains).blobs {
+                for blob in try await round.evictable(spare.sorted()) {
                     #expect(try await round.drop(blob))
                 }
                 return round.target
@@ -64,26 +64,5 @@ struct EvictionAdvisorTests {
         await store.trim()
         #expect(store.usedBytes <= 600_000)
         await store.close()
-    }
-
-    @Test func nomineesComeInThePolicysOrderAndOthersKeepTheirPlaces() {
-        func order(_ policy: S3FIFO) -> [Int64] {
-            var policy = policy
-            return Array(AnyIterator { policy.evict { _ in true } })
-        }
-        var policy = S3FIFO()
-        for key in Int64(1)...40 {
-            policy.insert(key, fingerprint: UInt64(key), size: 100 + key, hits: key % 7 / 2)
-        }
-        let (before, even) = (order(policy), { (key: Int64) in key % 2 == 0 })
-        var all = policy
-        #expect(all.nominate(bytes: .max, limit: .max) { _ in true } == before)
-        #expect(policy.nominate(bytes: .max, limit: .max) { _ in false }.isEmpty)
-        #expect(order(policy) == before)
-
-        var skipping = policy
-        let expected = [skipping.evict(even), skipping.evict(even), skipping.evict(even)]
-        #expect(policy.nominate(bytes: 300, limit: .max, among: even) == expected)
-        #expect(policy.count == 40)
     }
 }
