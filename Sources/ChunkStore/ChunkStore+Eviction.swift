@@ -35,6 +35,15 @@ extension ChunkStore {
         }
     }
 
+    /// Returns whether the store has evicted this blob lately, is still about full, and has no pin for it.
+    package func wouldEvictAgain(_ digest: Digest, size: Int64, name: ReferenceName) async -> Bool {
+        let evictor = maintenance.evictor
+        guard evictor.uses.wasEvicted(digest), let low = try? await usageLevels().low,
+            space.used + size > low - low / 4, let pins = try? await evictor.pins()
+        else { return false }
+        return !pins.keeps(name.text, digest)
+    }
+
     /// Evicts down to the low watermark if usage exceeds the high one.
     package func trim() async { await maintenance.evictor.trim() }
 

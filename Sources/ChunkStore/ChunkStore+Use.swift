@@ -43,6 +43,9 @@ extension ChunkStore {
         }
     }
 
+    /// The time on the clock of `ContentUse`.
+    package var now: Int64 { environment.clock.milliseconds() }
+
     /// Returns the zone's use of each blob, or nil for one that is not stored. The present is at time 0.
     package func uses(ofBlobs digests: [Digest]) async throws -> [ContentUse?] {
         await blobWriter.commitPendingWrites()

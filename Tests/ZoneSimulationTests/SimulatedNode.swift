@@ -1,3 +1,4 @@
+import ChunkStore
 import CopyPlacement
 import PeerExchange
 import ZoneCopies
@@ -36,6 +37,11 @@ final class SimulatedNode {
     var fresh: [Item] = []
     /// The images of each node as gossip has last reported them to this one.
     var inventories: [UInt64: Set<UInt64>] = [:]
+    /// All images that an inventory has ever listed, which spares most lookups.
+    var listed: Set<UInt64> = []
+    /// The next victim, until something changes.
+    var declared: CopyRoom.Victim?
+    private(set) var uses: [UInt64: ContentUse] = [:]
 
     private(set) var clockError: Int64 = 0
     private(set) var boot: UInt64 = 1
@@ -45,6 +51,13 @@ final class SimulatedNode {
 
     var lowWatermark: Int64 { profile.capacity * 8 / 10 }
     var highWatermark: Int64 { profile.capacity * 9 / 10 }
+
+    func use(of image: UInt64) -> ContentUse { uses[image] ?? ContentUse(last: .min / 2) }
+
+    func note(_ use: ContentUse, of image: UInt64) {
+        uses[image] = uses[image]?.merged(with: use) ?? use
+        if images.contains(image) { declared = nil }
+    }
 
     func clock(at time: Int64) -> ClockReading {
         ClockReading(

@@ -96,9 +96,8 @@ extension SimulatedZone {
 
     /// Checks that in an outage, and without any one node, all others serve the last pulled image of each tag.
     func checkPromise() throws(Violation) {
+        try checkCopies()
         for (tag, image) in pulled.sorted(by: <) {
-            let holders = nodes.filter { $0.images.contains(image) }
-            try checkCopies(of: image, holders: holders)
             // Only the loss of a holder can matter, and the nodes without an answer all behave alike.
             let informed = nodes.filter { $0.answers[tag] != nil }
             let knowing = informed.count { $0.answers[tag]?.image == image }
@@ -114,13 +113,20 @@ extension SimulatedZone {
         }
     }
 
-    private func checkCopies(of image: UInt64, holders: [SimulatedNode]) throws(Violation) {
-        guard holders.count < 2, !givenUp.contains(image) else { return }
-        guard isCrowded else { throw .contentMissing }
-        // The loss of a machine takes content with it that had no room for a second copy.
-        let others = nodes.filter { !$0.images.contains(image) }
-        let hasRoom = others.contains { $0.lowWatermark - $0.used >= size(of: image) }
-        guard holders.isEmpty || !hasRoom else { throw .contentMissing }
+    /// Checks that the images of the last day have two copies, unless only content in use could make room for them.
+    func checkCopies() throws(Violation) {
+        for image in lastPulls.keys where wasPulled(image, within: Self.day) && !givenUp.contains(image) {
+            counts.imagesChecked += 1
+            let others = nodes.filter { !$0.images.contains(image) }
+            guard nodes.count - others.count < 2 else { continue }
+            guard isCrowded else { throw .contentMissing }
+            // The loss of a machine takes content with it that had no room for a second copy.
+            if others.count == nodes.count { continue }
+            for node in others {
+                let inUse = node.images.filter { wasPulled($0, within: 2 * Self.day) }.map(size(of:))
+                guard inUse.reduce(size(of: image), +) > node.lowWatermark else { throw .contentMissing }
+            }
+        }
     }
 
     private func checkVersion(

@@ -9,9 +9,11 @@ import ZoneCopies
 final class SimulatedZone {
     /// A defect that the checks must catch.
     enum Defect: CaseIterable {
-        case evictionIgnoresStandings
+        case evictionIgnoresValue
         case evictionTrustsInventories
-        case replacementsDisplaceDuplicates
+        case copiesDisplaceAnything
+        case rarityOutranksUse
+        case outagesAreIgnored
         case lostCopiesAreNotReplaced
         case ownAnswerWins
         case wallClocksDecide
@@ -21,6 +23,7 @@ final class SimulatedZone {
     /// The promise that was broken.
     enum Violation: Error, Equatable {
         case lastCopyEvicted
+        case irreplaceableDisplaced
         case copyingDoesNotEnd
         case contentMissing
         case tagMovedBackward
@@ -33,10 +36,12 @@ final class SimulatedZone {
         var evictions = 0
         var refusedEvictions = 0
         var losses = 0
+        var imagesChecked = 0
         var pullsChecked = 0
         var unknownOrders = 0
     }
 
+    static let day: Int64 = 86_400_000
     static let year: Int64 = 31_536_000_000
     static let epoch = Int64(TrustedClock.build.seconds) * 1000 + year
     private static let start = ContinuousClock.now
@@ -47,7 +52,7 @@ final class SimulatedZone {
 
     let rule = CopyRule(copies: 2)
     let defect: Defect?
-    /// Whether the stores are too small for two copies of everything.
+    /// Whether the stores are too small for two copies of what is in use.
     let isCrowded: Bool
     var random: SeededRandom
     var nodes: [SimulatedNode] = []
@@ -56,6 +61,7 @@ final class SimulatedZone {
     var sizes: [UInt64: Int64] = [:]
     /// The last image that a client got from the upstream for each tag.
     var pulled: [Int: UInt64] = [:]
+    var lastPulls: [UInt64: Int64] = [:]
     /// The images that the zone had no room to keep.
     var givenUp: Set<UInt64> = []
     /// The images whose tag has stayed on one node, because no other could tell that it is newer.
@@ -65,12 +71,17 @@ final class SimulatedZone {
     private var upstream: [Int: (image: UInt64, previous: UInt64?)] = [:]
     private var isOffline = false
     private var nodeCount = 0
+    /// Until when a lost machine is expected back.
+    private var absenceEnd: Int64 = 0
+    /// Whether the upstream or a member is out of reach.
+    private(set) var isCutOff = false
 
     init(seed: UInt64, defect: Defect? = nil) {
         (random, self.defect) = (SeededRandom(seed: seed), defect)
         isCrowded = seed % 3 == 0
         nodeCount = [2, 3, 3, 4, 5, 8, 3, 20, 3, 50][Int(seed % 10)]
         for _ in 0..<nodeCount { nodes.append(newNode()) }
+        for node in nodes { fill(node) }
         for tag in 0..<Self.tagCount { publish(tag) }
     }
 
@@ -88,8 +99,13 @@ final class SimulatedZone {
             try checkPromise()
             // A machine is lost for good, and an empty one takes its place.
             changingMembers { nodes[pick(nodes.count)] = newNode() }
+            absenceEnd = time + 3_600_000
             try settle()
-            time += Int64(pick(3)) * 3_600_000
+            time = max(time, absenceEnd)
+            try settle()
+            try checkCopies()
+            time += [0, 3_600_000, 3 * Self.day][pick(3)]
+            for node in nodes { node.declared = nil }
         }
     }
 
@@ -165,6 +181,7 @@ final class SimulatedZone {
         let before = Dictionary(uniqueKeysWithValues: nodes.map { (key($0), view($0)) })
         change()
         for node in nodes where node.isUp {
+            node.declared = nil
             let (old, new) = (before[key(node)] ?? [], view(node))
             if !old.isSubset(of: new) { node.scans.noteMembers(delay: ScanSchedule.grace, now: now) }
             if !new.isSubset(of: old) { node.scans.noteMembers(delay: ScanSchedule.settling, now: now) }
@@ -178,6 +195,7 @@ final class SimulatedZone {
         let isInZone = isAvailable(image, to: node)
         if !isOffline { noteUpstreamAnswer(image, for: tag, at: node) }
         guard isInZone || !isOffline else { return }
+        notePull(of: image, through: node)
         store(image, at: node)
         if !isInZone { node.fresh.append(.image(image)) }
     }
@@ -186,9 +204,20 @@ final class SimulatedZone {
 
     private func step(seconds: Int64) throws(Violation) {
         time += seconds * 1000
+        followOutages()
         gossip()
         for node in nodes where node.isUp { try copy(from: node) }
         try evictAtOnce()
+    }
+
+    private func followOutages() {
+        let isCutOff =
+            isOffline || time < absenceEnd || nodes.contains { !$0.isUp || $0.side != nodes[0].side }
+        guard exchange(&self.isCutOff, with: isCutOff) != isCutOff else { return }
+        for node in nodes {
+            node.declared = nil
+            node.scans.noteChange(now: now)
+        }
     }
 
     /// Delivers about half of the changed inventories, so that nodes often act on outdated ones.
@@ -197,7 +226,10 @@ final class SimulatedZone {
             let images = Set(sender.images)
             for receiver in neighbors(of: sender) where receiver.inventories[sender.profile.tag] != images {
                 receiver.scans.noteChange(now: now)
-                if pick(2) == 0 { receiver.inventories[sender.profile.tag] = images }
+                guard pick(2) == 0 else { continue }
+                receiver.inventories[sender.profile.tag] = images
+                receiver.listed.formUnion(images)
+                receiver.declared = nil
             }
         }
     }

@@ -1,8 +1,8 @@
 import Foundation
 import Testing
 
-/// Zones of 2 to 50 unequal nodes, with reboots, lost machines, partitions, outages, moving tags, full stores
-/// and wrong clocks.
+/// Zones of 2 to 50 unequal nodes whose stores begin full, with reboots, lost machines, partitions, outages, moving
+/// tags and wrong clocks.
 @Suite("Zone simulation") struct ZoneSimulationTests {
     private static let seedCount: UInt64 =
         ProcessInfo.processInfo.environment["EDGENODE_SOAK"] == "1" ? 1500 : 90
@@ -19,16 +19,20 @@ import Testing
             "zone simulation: \(total(\.pullsChecked)) pulls checked, \(total(\.unknownOrders)) with an unknown order,",
             "\(total(\.copies)) copies, \(total(\.evictions)) duplicates and \(total(\.losses)) only copies evicted"
         )
-        for count in [\SimulatedZone.Counts.copies, \.evictions, \.refusedEvictions, \.losses] {
+        for count in [
+            \SimulatedZone.Counts.copies, \.evictions, \.refusedEvictions, \.losses, \.imagesChecked,
+        ] {
             #expect(total { $0[keyPath: count] } > runs.count)
         }
         #expect(total(\.unknownOrders) * 100 < total(\.pullsChecked))
     }
 
     @Test(arguments: [
-        (SimulatedZone.Defect.evictionIgnoresStandings, SimulatedZone.Violation.lastCopyEvicted),
+        (SimulatedZone.Defect.evictionIgnoresValue, SimulatedZone.Violation.lastCopyEvicted),
         (.evictionTrustsInventories, .lastCopyEvicted),
-        (.replacementsDisplaceDuplicates, .copyingDoesNotEnd),
+        (.copiesDisplaceAnything, .copyingDoesNotEnd),
+        (.rarityOutranksUse, .contentMissing),
+        (.outagesAreIgnored, .irreplaceableDisplaced),
         (.lostCopiesAreNotReplaced, .contentMissing),
         (.ownAnswerWins, .wrongVersion),
         (.wallClocksDecide, .tagMovedBackward),

@@ -51,6 +51,7 @@ class Site:
     def __init__(self, folder: Path, capacities: Sequence[int]) -> None:
         folder.mkdir()
         self.origin, self.room = Origin(), sum(capacities) * MIB
+        self.failure = ""
         port = servers.relay(self.origin.server.server_port, 0.01, 12_500_000).port
         self.nodes = [Node(folder / f"n{number}", port) for number in range(len(capacities))]
         (folder / "clock").write_bytes(bytes(8))
@@ -60,7 +61,7 @@ class Site:
         for node, capacity in zip(self.nodes, capacities, strict=True):
             node.configure(f'capacity = "{capacity} MiB"', copies=2, has_modules=True)
         self.nodes[0].command("cluster", "init", "--zone", "shop")
-        token = self.nodes[0].command("cluster", "invite", "--reusable")
+        token = self.nodes[0].command("cluster", "invite", "--reusable", "--zone", "shop")
         for node in self.nodes[1:]:
             node.command("join", "-", stdin=token)
         for node in self.nodes:
@@ -68,7 +69,12 @@ class Site:
         self.nodes[0].program.wait_until(lambda: all(len(Zone.inventories(node.port)) == len(self.nodes) - 1 for node in self.nodes), 60)
 
     def pull(self, node: Node, unit: Unit) -> bool:
-        return all(client.get(node.port, path_at_node(path), headers={"Accept": MANIFEST})[2] == body for path, body in files_of(unit).items())
+        for path, body in files_of(unit).items():
+            status, _, received = client.get(node.port, path_at_node(path), headers={"Accept": MANIFEST})
+            if received != body:
+                self.failure = f"{path} had status {status} and began with {received[:300]!r}"
+                return False
+        return True
 
     def written(self) -> int:
         return sum(node.io_counter("write_bytes") for node in self.nodes)
@@ -97,7 +103,7 @@ class Site:
             for position, unit in enumerate(day):
                 struct.pack_into("q", self.clock, 0, number * DAY + position * WORK_SECONDS // len(day))
                 if not self.pull(rng.choice(self.nodes) if is_spread else self.nodes[0], unit):
-                    raise Failed(f"on day {number}, {unit.name} was not served")
+                    raise Failed(f"on day {number}, {unit.name} was not served: {self.failure}")
             time.sleep(NIGHT_SECONDS)
         time.sleep(settling)
         copied = self.copied()

@@ -59,7 +59,7 @@ class Origin:
                 if origin.is_down:
                     self.close_connection = True
                     return
-                body = b"{}" if self.path == "/v2/" else origin.files.get(self.path)
+                body = b"{}" if self.path == "/v2/" else origin.files.get(self.path.partition("?")[0])
                 self.send_response(404 if body is None else 200)
                 self.send_header("Content-Length", str(len(body or b"")))
                 if body and "/manifests/" in self.path:

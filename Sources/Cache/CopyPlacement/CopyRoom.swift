@@ -21,6 +21,8 @@ package struct CopyRoom: Hashable, Sendable {
     package var duplicate: Int64
     /// Nil if the store has nothing to evict, is far from full, or runs release 0.6.0.
     package var victim: Victim?
+    /// The bytes in use for which this store has found no room at its neighbors.
+    package var lacking: Int64 = 0
 
     package init(free: Int64, surplus: Int64, duplicate: Int64, victim: Victim? = nil) {
         self.free = free

@@ -9,12 +9,19 @@ package struct EvictionCandidate: Hashable, Sendable {
     package var share: Float = 1
     /// Whether it is a record in a pack.
     package var isSmall: Bool
+    /// Whether its use is that of an image which needs it.
+    package var isPart = false
 
     package init(key: Int64, size: Int64, use: ContentUse, isSmall: Bool = false) {
         self.key = key
         self.size = size
         self.use = use
         self.isSmall = isSmall
+    }
+
+    /// Returns whether both are layers of the same image, which leave together.
+    package func belongs(with other: EvictionCandidate) -> Bool {
+        isPart && other.isPart && !isSmall && !other.isSmall && use == other.use
     }
 
     package func value(as standing: CopyStanding, by rule: ValueRule, at now: Int64) -> CopyValue {
@@ -109,16 +116,17 @@ package struct EvictionPolicy: Sendable {
         return nil
     }
 
-    /// Returns the least valuable objects, in order, until they have `bytes` or number `limit`. They stay in place.
-    package func lowest(bytes: Int64, limit: Int = .max, among isCandidate: (EvictionCandidate) -> Bool)
+    /// Returns the least valuable objects, in order, until they have `bytes` and their last image is whole. They
+    /// stay in place.
+    package func lowest(bytes: Int64, among isCandidate: (EvictionCandidate) -> Bool)
         -> [EvictionCandidate]
     {
         var found: [EvictionCandidate] = []
         var left = bytes
         for place in order[position...] {
-            guard left > 0, found.count < limit else { break }
-            guard let candidate = current(place), candidate.key != found.last?.key, isCandidate(candidate)
-            else { continue }
+            guard let candidate = current(place), candidate.key != found.last?.key else { continue }
+            guard left > 0 || found.last.map(candidate.belongs(with:)) == true else { break }
+            guard isCandidate(candidate) else { continue }
             found.append(candidate)
             left -= candidate.size
         }

@@ -29,7 +29,7 @@ extension Evictor {
         guard !changed.isEmpty else { return }
         try await index.readers.read { connection in
             for case let row? in try changed.map(connection.blob(_:)) {
-                var candidate = Self.candidate(row, use: try self.uses.use(of: row, in: connection))
+                var candidate = try self.candidate(row, in: connection)
                 self.state.withLock { state in
                     // The ID of a removed blob can be used again.
                     if let known = state.policy[row.id], row.location == .recipe {
@@ -71,7 +71,7 @@ extension Evictor {
                 self.state.withLock { $0.policy.remove { $0 > 0 && !cached.contains($0) } }
             }
             for row in rows where self.state.withLock({ $0.policy[row.id] == nil }) {
-                let candidate = Self.candidate(row, use: try self.uses.use(of: row, in: connection))
+                let candidate = try self.candidate(row, in: connection)
                 self.state.withLock { $0.policy.insert(candidate) }
             }
             self.state.withLock { state in
@@ -95,7 +95,11 @@ extension Evictor {
         }
     }
 
-    private static func candidate(_ row: BlobRow, use: ContentUse) -> EvictionCandidate {
-        EvictionCandidate(key: row.id, size: row.size, use: use, isSmall: row.location == .record)
+    private func candidate(_ row: BlobRow, in connection: SQLiteConnection) throws -> EvictionCandidate {
+        let known = try uses.blobUse(of: row, in: connection)
+        var candidate = EvictionCandidate(
+            key: row.id, size: row.size, use: known.use, isSmall: row.location == .record)
+        candidate.isPart = known.isPart
+        return candidate
     }
 }

@@ -28,8 +28,14 @@ extension Evictor {
         await usage.flushTouches()
         let unused = try await unusedBlobs(since: time).filter { time == nil || $0.location == .file }
         let known = try await pins()
+        let now = environment.clock.milliseconds()
         let victims = try await index.readers.read { connection in
-            try unused.filter { try !self.isBusy($0.digest) && connection.isEvictable($0, by: known) }
+            try unused.filter { row in
+                // The zone may be using it through another node.
+                let use = try self.uses.use(of: row, in: connection)
+                return try !(use.last > row.used && ValueRule.isInUse(use, at: now))
+                    && !self.isBusy(row.digest) && connection.isEvictable(row, by: known)
+            }
         }
         let bytes = victims.reduce(0) { $0 + $1.size }
         if time == nil { lastUnusedSearch.withLock { $0 = (bytes, .now + (.now - start) * Self.searchRest) } }

@@ -206,7 +206,8 @@ final class Evictor: SpaceReclaimer {
             var pins = try await self.pins()
             var evictsSmallObjects =
                 selection == .unneeded ? try await hasEvictableFile(pins, sparesBases) : false
-            while try await usedAfterCompaction() > target {
+            var last: EvictionCandidate?
+            while try await usedAfterCompaction() > target || continuesImage(of: last) {
                 pins = try await self.pins(since: pins)
                 guard
                     let victim = try await chooseVictim(
@@ -215,6 +216,14 @@ final class Evictor: SpaceReclaimer {
                 switch victim {
                 case .partial(let digest): try await ingests.discardParked(digest)
                 case .blob(let row, let candidate):
+                    // The rest of the last image may be open or pinned.
+                    if let last, last.isPart, !candidate.belongs(with: last),
+                        try await usedAfterCompaction() <= target
+                    {
+                        state.withLock { $0.policy.insert(candidate) }
+                        return false
+                    }
+                    last = candidate
                     if candidate.isSmall, !evictsSmallObjects {
                         let outlook = try await outlookOfSmallObjects(with: row, incoming, sparesBases)
                         evictsSmallObjects = outlook.reachesWatermark
@@ -230,6 +239,12 @@ final class Evictor: SpaceReclaimer {
             if try await usedAfterCompaction() <= target { return false }
         }
         return true
+    }
+
+    /// Returns whether the next victim is a layer of the same image as the last one.
+    private func continuesImage(of last: EvictionCandidate?) -> Bool {
+        guard let last, last.isPart else { return false }
+        return state.withLock { $0.policy.lowest(bytes: 1) { _ in true }.first?.belongs(with: last) } ?? false
     }
 
     /// Deduplicates or drops a victim that has left the policy.

@@ -6,7 +6,6 @@ import Synchronization
 final class UseLedger: Sendable {
     /// What is known about a blob before it is stored.
     private enum Absent {
-        case evicted(ContentUse)
         /// An image that was pulled needs it, or a neighbor is copying it here.
         case expected(BlobUse, isCopy: Bool)
         /// It has arrived as a copy, and may get further names.
@@ -22,6 +21,7 @@ final class UseLedger: Sendable {
         /// The uses on this node that its neighbors do not have yet. Nil until they are asked for.
         var unreported: [Digest: ContentUse]?
         var absent = ExpiringCache<Digest, Absent>(limit: 1 << 16)
+        var evicted = ExpiringCache<Digest, ContentUse>(limit: 1 << 16)
         var hasReadEarlierPulls = false
     }
 
@@ -38,7 +38,7 @@ final class UseLedger: Sendable {
     private let images: ImageUse
     private let state = Mutex(State())
     private let updating = AsyncMutex()
-    /// Entries of `absent` leave only to make room.
+    /// Entries of `absent` and `evicted` leave only to make room.
     private let epoch = ContinuousClock.now
 
     init(environment: StoreEnvironment, index: StoreIndex, usage: UsageTracker, pinResolver: PinResolver) {
@@ -51,9 +51,18 @@ final class UseLedger: Sendable {
     // MARK: reading
 
     func use(of row: BlobRow, in connection: SQLiteConnection) throws(StoreError) -> ContentUse {
+        try blobUse(of: row, in: connection).use
+    }
+
+    func blobUse(of row: BlobRow, in connection: SQLiteConnection) throws(StoreError) -> BlobUse {
         // An earlier release has only counted requests, several of which make one pull.
-        try recorded(row, in: connection)?.use
-            ?? ContentUse(last: row.used, count: Double(min(row.hits, 6)) / 2)
+        try recorded(row, in: connection)
+            ?? BlobUse(use: ContentUse(last: row.used, count: Double(min(row.hits, 6)) / 2))
+    }
+
+    /// Returns whether the blob was evicted lately, and has not been stored since.
+    func wasEvicted(_ digest: Digest) -> Bool {
+        state.withLock { $0.evicted.value(for: digest, now: epoch) != nil }
     }
 
     private func recorded(_ row: BlobRow, in connection: SQLiteConnection) throws(StoreError) -> BlobUse? {
@@ -73,6 +82,8 @@ final class UseLedger: Sendable {
     func noteStored(_ digest: Digest) {
         let now = environment.clock.milliseconds()
         let isCopy = state.withLock { state in
+            let earlier = state.evicted.value(for: digest, now: epoch)
+            state.evicted.remove(digest)
             switch state.absent.value(for: digest, now: epoch) {
             case .copied?: return true
             case .expected(let known, isCopy: true)?:
@@ -81,12 +92,10 @@ final class UseLedger: Sendable {
                 return true
             case .expected(let known, isCopy: false)?:
                 if now - known.use.last < Self.pullDuration { Self.set(known, of: digest, in: &state) }
-            case .evicted(let known)?:
-                // If every return counted as a whole pull, a loop that exceeds the store would always evict what it
-                // needs next. With unequal shares, a fixed part of the loop stays.
-                let use = known.adding(Double(digest.bytes[0]) / 255, at: now)
+            case nil:
+                guard let earlier else { break }
+                let use = earlier.returning(at: now, lot: digest.bytes[0])
                 Self.set(BlobUse(use: use), of: digest, in: &state)
-            case nil: break
             }
             state.absent.remove(digest)
             return false
@@ -97,7 +106,8 @@ final class UseLedger: Sendable {
     func noteEvicted(_ digest: Digest, use: ContentUse) {
         state.withLock { state in
             state.unwritten[digest] = nil
-            remember(.evicted(use), of: digest, in: &state)
+            state.absent.remove(digest)
+            state.evicted.set(use, for: digest, until: epoch + .seconds(1))
         }
     }
 

@@ -26,6 +26,11 @@ package struct ContentUse: Hashable, Sendable {
         ContentUse(last: max(last, time), count: count(at: time) + pulls)
     }
 
+    /// Returns the use of evicted content that has been fetched again. If every return counted as a whole pull, a loop
+    /// that exceeds the store would always evict what it needs next. With unequal shares, a fixed part of it stays.
+    /// - Parameter lot: a random number that is always the same for the content.
+    package func returning(at time: Int64, lot: UInt8) -> ContentUse { adding(Double(lot) / 255, at: time) }
+
     /// Joins two accounts of the same content. They may include the same pulls, so their counts are not added. The
     /// result therefore does not depend on how often an account is merged.
     package func merged(with other: ContentUse) -> ContentUse {

@@ -43,8 +43,11 @@ struct EvictionPolicyTests {
 
     @Test func smallObjectsAgeButOutlastTheLayersOfTheirImage() {
         var policy = EvictionPolicy()
-        for (key, last, isSmall) in [(1, 0, true), (2, 5000, true), (3, 5000, false)] as [(Int64, Int64, Bool)] {
-            policy.insert(EvictionCandidate(key: key, size: 100, use: ContentUse(last: last), isSmall: isSmall))
+        for (key, last, isSmall) in [(1, 0, true), (2, 5000, true), (3, 5000, false)]
+            as [(Int64, Int64, Bool)]
+        {
+            policy.insert(
+                EvictionCandidate(key: key, size: 100, use: ContentUse(last: last), isSmall: isSmall))
         }
         policy.reconsider(at: 5000)
         #expect(order(policy) == [1, 3, 2])

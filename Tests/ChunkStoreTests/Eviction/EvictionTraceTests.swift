@@ -1,20 +1,36 @@
 import ChunkStore
-import Support
 import Testing
 
-/// The policy as the store drives it: evict until what comes fits.
+/// Drives the policy as the store does, which evicts down to a watermark and remembers what it has evicted.
 private struct PolicyCache: SimulatedCache {
+    /// A trace lasts about a week.
+    private static let requestInterval: Int64 = 4000
+
     let capacity: Int64
-    var policy = S3FIFO()
+    private var policy = EvictionPolicy()
+    private var evicted: [Int64: ContentUse] = [:]
+    private var used: Int64 = 0
+    private var now: Int64 = 0
+
+    init(capacity: Int64) { self.capacity = capacity }
 
     mutating func access(_ object: Int, size: Int64) -> Bool {
+        now += Self.requestInterval
         let key = Int64(object)
-        if policy.contains(key) {
-            policy.hit(key)
+        if let known = policy[key] {
+            policy.set(known.use.adding(1, at: now), of: key)
             return true
         }
-        while policy.bytes + size > capacity, policy.evict({ _ in true }) != nil {}
-        policy.insert(key, fingerprint: UInt64(object), size: size)
+        if used + size > capacity {
+            policy.reconsider(at: now)
+            while used + size > capacity - capacity / 50, let victim = policy.evict({ _ in true }) {
+                used -= victim.size
+                evicted[victim.key] = victim.use
+            }
+        }
+        let use = evicted[key]?.returning(at: now, lot: UInt8(truncatingIfNeeded: object &* 151))
+        policy.insert(EvictionCandidate(key: key, size: size, use: use ?? ContentUse(last: now)))
+        used += size
         return false
     }
 }
@@ -28,21 +44,17 @@ struct EvictionTraceTests {
         Trace.loop(objects: 3000, rounds: 30, seed: 14),
     ]
 
+    /// Where the cache holds more than a day of requests, the policy is close to LRU by design.
     @Test(arguments: [
-        (0, 0.05), (0, 0.2), (0, 0.5), (1, 0.05), (1, 0.2), (1, 0.5),
-        // Half of all that a scan ever touched is more than the hot set: nothing is left to gain there.
-        (2, 0.05), (2, 0.2), (2, 0.35),
-        // Loops of more than 1.9 times the cache are beyond the ghost queue: both get nothing there.
-        (3, 0.55), (3, 0.7), (3, 0.9),
+        (0, 0.05, 0.02), (0, 0.2, 0.02), (0, 0.5, -0.01), (1, 0.05, 0.02), (1, 0.2, 0.01), (1, 0.5, -0.01),
+        (2, 0.05, 0.02), (2, 0.2, -0.01), (2, 0.35, -0.01), (3, 0.55, 0.25), (3, 0.7, 0.25), (3, 0.9, 0.25),
     ])
-    func byteHitRatioBeatsLRUAndMatchesReference(trace: Int, share: Double) {
+    func byteHitRatioAgainstLRU(trace: Int, share: Double, gain: Double) {
         let trace = Self.traces[trace]
         let capacity = Int64(share * Double(trace.footprint))
         let ours = trace.byteHitRatio(PolicyCache(capacity: capacity))
-        let reference = trace.byteHitRatio(ReferenceS3FIFO(capacity: capacity))
         let lru = trace.byteHitRatio(ReferenceLRU(capacity: capacity))
-        print("\(trace.name) at \(share): ours \(ours), reference \(reference), LRU \(lru)")
-        #expect(ours > lru, "\(trace.name) at \(share): \(ours) against LRU's \(lru)")
-        #expect(abs(ours - reference) < 0.01, "\(trace.name) at \(share): \(ours) against \(reference)")
+        print("\(trace.name) at \(share): ours \(ours), LRU \(lru)")
+        #expect(ours > lru + gain, "\(trace.name) at \(share): \(ours) against LRU's \(lru)")
     }
 }

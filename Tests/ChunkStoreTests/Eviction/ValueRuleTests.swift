@@ -6,7 +6,8 @@ struct ValueRuleTests {
     private static let hour: Int64 = 3_600_000
 
     private func value(
-        _ standing: CopyStanding, hoursAgo: Int64, pulls: Double = 1, by rule: ValueRule = ValueRule(copies: 2)
+        _ standing: CopyStanding, hoursAgo: Int64, pulls: Double = 1,
+        by rule: ValueRule = ValueRule(copies: 2)
     ) -> CopyValue {
         rule.value(of: ContentUse(last: -hoursAgo * Self.hour, count: pulls), as: standing, at: 0)
     }

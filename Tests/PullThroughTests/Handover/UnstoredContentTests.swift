@@ -13,6 +13,7 @@ import Testing
 
         func accepts(_ name: ReferenceName, size: Int64) -> Bool { true }
         func take(_ references: [Reference]) async -> PeerName? { try? await taker.value() }
+        func isSurplus(_ digest: Digest, size: Int64, name: ReferenceName) -> Bool { false }
     }
 
     private static let piece = [UInt8](repeating: 1, count: Int(PeerExchange.pieceLength))

@@ -2,7 +2,7 @@ extension ProblemCatalog {
     static let node = Section(
         title: "The node and its store",
         codes: [
-            .nodeStopping, .storeUnreadable, .storeNotWritable, .contentUnavailableOffline,
+            .nodeStopping, .storeUnreadable, .storeNotWritable, .contentUnavailableOffline, .zoneTooSmall,
             .cachedContentCorrupt, .replicaCorrupt,
             .replicaCorruptPeersAway, .onlyReplicaCorrupt, .queuedPushCorrupt, .uploadCorrupt, .standalone,
             .standaloneJoinFailed, .standaloneWrongKey, .nodeKeyShared, .peerKeyShared,
@@ -64,6 +64,12 @@ extension ProblemCode {
         remedy:
             "raise store.capacity if the stores are full, and while the upstream is reachable, run {commands}"
     )
+
+    package static let zoneTooSmall = ProblemCode(
+        "zone_too_small", .warning,
+        summary: "the zone's stores have no room for the copies of the content in use",
+        text: "the zone has no room for {copies} copies of the content in use: {size} have fewer",
+        remedy: "raise store.capacity, and the disk if necessary, by {space} on each of {copies} nodes")
 
     // MARK: corrupt content
 

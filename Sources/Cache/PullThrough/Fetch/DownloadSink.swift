@@ -109,6 +109,10 @@ package final class DownloadSink: Sendable {
             admitReaders(to: nil)
             return true
         }
+        if await reserveForPassing(size: size) {
+            try await inTurn { [self] in try await switchToRelay(from: position, because: nil) }
+            return true
+        }
         download.lease.current?.offer(size: size)
         do {
             var ingest = file
@@ -123,6 +127,23 @@ package final class DownloadSink: Sendable {
             try await stopStoring(because: error)
         }
         return true
+    }
+
+    /// Returns whether a neighbor's layer is passed on instead of stored. The download then takes no further readers,
+    /// because the slowest would hold up the others.
+    private func reserveForPassing(size: Int64?) async -> Bool {
+        let sender = sender
+        guard sender.isInZone, sender.mayRelay, file == nil, download.relay == nil, let size,
+            size > Holdback.limit, let digest = request.expected,
+            await coordinator.unstored.isSurplus(digest, size: size, name: request.name)
+        else { return false }
+        return download.state.withLock { state in
+            guard state.readers.count == 1, state.clients.count == 1, state.peers.isEmpty,
+                state.plan.body.firstByte == 0, state.plan.body.firstCount ?? size >= size
+            else { return false }
+            state.isClosed = true
+            return true
+        }
     }
 
     private func admitReaders(to ingest: Ingest?) {
@@ -228,7 +249,8 @@ package final class DownloadSink: Sendable {
     }
 
     /// Bytes in the file remain readable, and the rest passes through memory.
-    private func switchToRelay(from offset: Int64, because refusal: StoreError) async throws {
+    /// - Parameter refusal: nil if the body is not worth storing.
+    private func switchToRelay(from offset: Int64, because refusal: StoreError?) async throws {
         let ingest = download.ingest
         // Peers must not wait for this node unless it hands the body over.
         let lease = download.lease.take()
@@ -244,10 +266,10 @@ package final class DownloadSink: Sendable {
         if let tail { try await relay.push(ByteBuffer(bytes: tail)) }
         download.settled.fulfil(())
         await beginHandover(of: ingest?.slice(0..<offset), lease: lease)
-        ingest?.fail(refusal)
+        if let refusal { ingest?.fail(refusal) }
         // A request that is too late to join the relay need not wait for its slowest reader.
         download.ended.fulfil(())
-        coordinator.logCacheFailure(request.name, because: refusal)
+        if let refusal { coordinator.logCacheFailure(request.name, because: refusal) }
     }
 
     /// Starts to hold a body that enters the zone for a neighbor.

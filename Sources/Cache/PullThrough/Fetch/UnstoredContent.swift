@@ -13,6 +13,8 @@ package final class UnstoredContent: Sendable {
         /// Has a neighbor fetch the content from this node, and returns when it has done so or none will.
         /// - Returns: the neighbor that took the content, if any.
         func take(_ references: [Reference]) async -> PeerName?
+        /// Whether the zone has enough copies of a blob that the store would only evict again.
+        func isSurplus(_ digest: Digest, size: Int64, name: ReferenceName) async -> Bool
     }
 
     private struct State {
@@ -39,6 +41,10 @@ package final class UnstoredContent: Sendable {
     init(clock: any MonotonicClock) { self.clock = clock }
 
     package func setRecipient(_ recipient: (any Recipient)?) { state.withLock { $0.recipient = recipient } }
+
+    func isSurplus(_ digest: Digest, size: Int64, name: ReferenceName) async -> Bool {
+        await state.withLock { $0.recipient }?.isSurplus(digest, size: size, name: name) ?? false
+    }
 
     /// Hands over a small object.
     package func handOver(_ bytes: [UInt8], as references: [Reference]) {

@@ -20,6 +20,8 @@ struct CopySender: Sendable {
         var deferred: [ReferenceName] = []
         /// A neighbor that took any of the items.
         var taker: NodeID?
+        /// The sizes of the blobs in use that no neighbor has room for.
+        var lackingRoom: [Digest: Int64] = [:]
 
         fileprivate mutating func note(_ entry: CopyLedger.Entry?) {
             if let entry, entry.isRepeated { retry = min(retry ?? entry.retry, entry.retry) }
@@ -35,6 +37,13 @@ struct CopySender: Sendable {
         var holders: Set<NodeID>
         var targets: [Neighbor] = []
         var mayRecover = false
+        /// Whether a neighbor would have taken it with more space.
+        var lacksRoom = false
+
+        /// Whether the item shows that the zone is too small for its content in use.
+        var showsShortage: Bool {
+            missing > 0 && lacksRoom && !mayRecover && ValueRule.isInUse(item.knownUse, at: 0)
+        }
 
         mutating func takeNext() -> [Neighbor] {
             if !outdated.isEmpty { return exchange(&outdated, with: []) }
@@ -46,6 +55,7 @@ struct CopySender: Sendable {
             // An outdated value needs no further copies.
             if outcome == .superseded { missing = 0 } else if outcome.counts { missing -= 1 }
             if outcome == .failed { mayRecover = true }
+            if outcome == .noRoom { lacksRoom = true }
         }
     }
 
@@ -165,6 +175,7 @@ struct CopySender: Sendable {
                 for: Self.group(of: reference.name), size: reference.size,
                 value: values.value(of: placement.item.knownUse, as: standing, at: 0), by: values,
                 isNew: reason != .replacement, among: candidates)
+            if ranked.count < candidates.count { placement.lacksRoom = true }
             placement.targets =
                 others.filter { near.contains($0.member.node) }.sorted {
                     $0.profile.outranks($1.profile, for: item)
@@ -205,7 +216,7 @@ struct CopySender: Sendable {
         guard !shortfall.isEmpty else { return remainder }
         var placements = shortfall
         await addTargets(to: &placements, for: reason, &remainder)
-        placements.removeAll { $0.targets.isEmpty && $0.outdated.isEmpty }
+        placements.removeAll { $0.targets.isEmpty && $0.outdated.isEmpty && !$0.showsShortage }
         if reason != .urgent, !placements.isEmpty {
             placements = try await wanted(placements, isDeferred, &remainder)
         }
@@ -234,6 +245,9 @@ struct CopySender: Sendable {
                     }
                 }
             }
+        }
+        for reference in placements.filter(\.showsShortage).map(\.item.reference) {
+            remainder.lackingRoom[reference.digest] = reference.size
         }
         remainder.unplaced += placements.filter { $0.missing > 0 && $0.mayRecover }.map(\.item.reference.name)
         return remainder

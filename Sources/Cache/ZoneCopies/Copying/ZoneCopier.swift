@@ -53,6 +53,7 @@ package final class ZoneCopier: Sendable {
     private let sender: CopySender
     private let receiver: CopyReceiver
     private let uses: ZoneUses
+    private let shortage: SpaceShortage
     private let state = Watched(State())
     private let hasViewChanged = Watched(true)
 
@@ -65,6 +66,7 @@ package final class ZoneCopier: Sendable {
             coordinator: coordinator, network: network, view: view, host: host, logger: logger)
         (sender, receiver) = (CopySender(context: context), CopyReceiver(context, eviction: eviction))
         uses = eviction.uses
+        shortage = eviction.shortage
         coordinator.store.observe { [weak self] event in
             if case .named(let references) = event { self?.noteStored(references) }
         }
@@ -164,6 +166,7 @@ package final class ZoneCopier: Sendable {
                 }
                 if !receivers.isEmpty { state.scans.noteChange(now: now) }
             }
+            await shortage.report()
             try await clock.sleep(for: .milliseconds(200))
         }
     }
@@ -294,8 +297,8 @@ package final class ZoneCopier: Sendable {
                 return exchange(&state.newcomers, with: [])
             }
             let (wanted, possible) = (context.view.rule.copies, context.receivers.count + 1)
-            let shortage = wanted > max(possible, 2) ? [wanted, possible] : nil
-            if exchange(&reported, with: shortage) != shortage, shortage != nil {
+            let nodeShortage = wanted > max(possible, 2) ? [wanted, possible] : nil
+            if exchange(&reported, with: nodeShortage) != nodeShortage, nodeShortage != nil {
                 context.logger.warning(
                     "cluster.copies = \(wanted) has no full effect, because only \(possible) of the zone's nodes can keep a copy; add nodes to this LAN, or lower the key"
                 )
@@ -303,6 +306,7 @@ package final class ZoneCopier: Sendable {
             guard !context.receivers.isEmpty else { continue }
             await sendHeads(to: context.receivers.filter { newcomers.contains($0.member.node) })
             var (work, start) = (Duration.zero, clock.now)
+            var lackingRoom: [Digest: Int64] = [:]
             do {
                 try await context.view.names.forEachPage(in: context.store, size: Self.pageSize) { page in
                     let reading = clock.now - start
@@ -314,14 +318,23 @@ package final class ZoneCopier: Sendable {
                         of: page.filter { fresh[$0.name] == nil }, for: .replacement)
                     let took = reading + (clock.now - start)
                     work += took
-                    do { _ = try await place(shortfall, for: .replacement) } catch { log(error) }
+                    do {
+                        let remainder = try await place(shortfall, for: .replacement)
+                        lackingRoom.merge(remainder.lackingRoom) { first, _ in first }
+                    } catch {
+                        log(error)
+                    }
                     try? await clock.sleep(for: min(took * 3, .seconds(1)))
                     start = clock.now
                 }
             } catch {
                 log(error)
             }
-            state.update { [work] in $0.scans.end(work: work, now: clock.now) }
+            let delay = await shortage.noteScan(unplaced: lackingRoom.values.reduce(0, +))
+            state.update { [work] state in
+                state.scans.end(work: work, now: clock.now)
+                if let delay { state.scans.request(at: clock.now + delay) }
+            }
         }
     }
 

@@ -70,7 +70,7 @@ struct ValueEviction {
             var chosen: [Victim] = []
             var left = bytes
             for victim in try await self.lowest(bytes: reach) {
-                let continuesImage = left > -reach / 2 && victim.candidate.use == chosen.last?.candidate.use
+                let continuesImage = chosen.last.map { victim.candidate.belongs(with: $0.candidate) } ?? false
                 guard left > 0 || continuesImage, limit?.displaces(victim.value) ?? true else { break }
                 chosen.append(victim)
                 left -= victim.candidate.size
@@ -94,13 +94,17 @@ struct ValueEviction {
                 value: candidate.value(as: standing, by: values, at: now))
         }
         var left = bytes
+        var last: EvictionCandidate?
         return all.sorted {
             ($0.value, $0.candidate.isSmall ? 1 : 0, $0.key) < (
                 $1.value, $1.candidate.isSmall ? 1 : 0, $1.key
             )
         }.prefix { victim in
-            defer { left -= victim.candidate.size }
-            return left > 0
+            defer {
+                left -= victim.candidate.size
+                last = victim.candidate
+            }
+            return left > 0 || last.map(victim.candidate.belongs(with:)) == true
         }.map { $0 }
     }
 

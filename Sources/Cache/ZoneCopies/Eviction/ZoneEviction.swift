@@ -36,12 +36,14 @@ package final class ZoneEviction: Sendable {
     private let ranking: BlobRanking
     private let keys: NameKeys
     let uses: ZoneUses
+    let shortage: SpaceShortage
     private let state = Mutex(State())
 
     package init(coordinator: FetchCoordinator, view: ZoneView) {
         (store, unstored, self.view) = (coordinator.store, coordinator.unstored, view)
         keys = NameKeys(names: view.names)
         uses = ZoneUses(view: view)
+        shortage = SpaceShortage(view: view)
         queries = HolderQueries(view: view)
         ranking = BlobRanking(view: view, queries: queries)
         store.observe { [weak ranking] _ in ranking?.invalidate() }
@@ -167,9 +169,14 @@ extension ZoneEviction: EvictionAdvisor {
             let movable = try await eviction.evict(downTo: round.target) { victim, blob in
                 let shared = keys.shared(blob.references)
                 let isPrivate = !shared.contains { $0.access == .public }
-                return isUncertain
-                    || !shared.isEmpty
-                        && hasPlace(for: blob.size, of: victim.value, by: values, isPrivate: isPrivate)
+                guard !isUncertain, !shared.isEmpty else { return isUncertain }
+                if hasPlace(for: blob.size, of: victim.value, by: values, isPrivate: isPrivate) {
+                    return true
+                }
+                if victim.value.tier == .inUse {
+                    shortage.noteLoss(of: blob.digest, size: blob.size, use: victim.candidate.use)
+                }
+                return false
             }
             guard !movable.isEmpty else { return round.target }
             let margin = min((round.limit - round.target) / 3, Self.marginLimit)
@@ -229,6 +236,12 @@ extension ZoneEviction: UnstoredContent.Recipient {
         let value = values.value(of: ContentUse(last: 0), as: .only, at: 0)
         return view.names.kind(of: name) != .own
             && hasPlace(for: max(size, 1), of: value, by: values, isPrivate: false)
+    }
+
+    package func isSurplus(_ digest: Digest, size: Int64, name: ReferenceName) async -> Bool {
+        guard await store.wouldEvictAgain(digest, size: size, name: name) else { return false }
+        let holders = await view.holders(ofBlobs: [digest])[0]
+        return holders.count(where: queries.counts) >= view.rule.copies
     }
 
     package func take(_ references: [Reference]) async -> PeerName? {

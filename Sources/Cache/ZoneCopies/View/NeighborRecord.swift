@@ -1,3 +1,5 @@
+internal import ChunkStore
+internal import CopyPlacement
 internal import Gossip
 internal import PeerExchange
 internal import Support
@@ -28,7 +30,8 @@ struct NeighborRecord: Sendable {
     /// The number of measurements after which the next one is due in more than eight minutes.
     private static let rareMeasurements = 4
 
-    var declaration: StoreDeclaration?
+    private(set) var declaration: StoreDeclaration?
+    private var declaredAt: ContinuousClock.Instant?
     /// Whether the member's release has no profiles.
     var isEarlierRelease = false
     /// Whether a step is in progress.
@@ -46,6 +49,29 @@ struct NeighborRecord: Sendable {
     func differs(from other: NeighborRecord) -> Bool {
         declaration != other.declaration || isEarlierRelease != other.isEarlierRelease
             || measured?.link != other.measured?.link || measured?.locality != other.measured?.locality
+    }
+
+    mutating func note(_ declared: StoreDeclaration?, now: ContinuousClock.Instant) {
+        declaration = declared
+        declaredAt = now
+        isEarlierRelease = declared == nil
+    }
+
+    /// Replaces the declared room with the one in the result of an offer, which does not state what the member lacks.
+    mutating func note(room: CopyRoom?, now: ContinuousClock.Instant) {
+        let lacking = declaration?.room?.lacking ?? 0
+        declaration?.room = room
+        declaration?.room?.lacking = lacking
+        declaredAt = now
+    }
+
+    /// Returns the declared room, whose victim has aged since.
+    func room(at now: ContinuousClock.Instant) -> CopyRoom? {
+        guard var room = declaration?.room else { return nil }
+        if let use = room.victim?.use, let declaredAt {
+            room.victim?.use = use.shifted(by: -Int64((now - declaredAt) / .seconds(1)) * 1000)
+        }
+        return room
     }
 
     func locality(over link: Link) -> Neighbor.Locality {
@@ -88,8 +114,7 @@ struct NeighborRecord: Sendable {
             failures += 1
             return
         }
-        declaration = declared
-        isEarlierRelease = declared == nil
+        note(declared, now: now)
         exchanged = version
         exchangeAt = now + Self.exchangePause
         failures = 0

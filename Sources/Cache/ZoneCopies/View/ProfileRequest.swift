@@ -24,19 +24,26 @@ package struct StoreDeclaration: Hashable, Sendable {
             guard size.magnitude <= Self.byteLimit else { throw .malformed("invalid store size \(size)") }
             sizes.append(size)
         }
-        let victim = flags & 4 != 0 ? try CopyRoom.Victim(trailing: &reader) : nil
-        let room = CopyRoom(free: sizes[1], surplus: sizes[2], duplicate: sizes[3], victim: victim)
+        var room = CopyRoom(free: sizes[1], surplus: sizes[2], duplicate: sizes[3])
+        if flags & 4 != 0 {
+            room.lacking = Int64(try reader.readNumber(limit: UInt64(Self.byteLimit)))
+            room.victim = try CopyRoom.Victim(trailing: &reader)
+        }
         self.init(capacity: sizes[0], isSteady: flags & 1 != 0, room: flags & 2 != 0 ? room : nil)
     }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
-        writer.write(UInt8((isSteady ? 1 : 0) | (room == nil ? 0 : 2) | (room?.victim == nil ? 0 : 4)))
+        let isExtended = room.map { $0.victim != nil || $0.lacking > 0 } ?? false
+        writer.write(UInt8((isSteady ? 1 : 0) | (room == nil ? 0 : 2) | (isExtended ? 4 : 0)))
         let sizes: [Int64] = [capacity, room?.free ?? 0, room?.surplus ?? 0, room?.duplicate ?? 0]
         for size in sizes {
             writer.write(min(max(size, -Self.byteLimit), Self.byteLimit))
         }
-        room?.victim?.write(to: &writer)
+        if let room, isExtended {
+            writer.writeNumber(UInt64(clamping: min(room.lacking, Self.byteLimit)))
+            room.victim?.write(to: &writer)
+        }
         return writer.bytes
     }
 }

@@ -24,6 +24,10 @@ package final class ZoneView: Sendable {
         var dropped: [NodeID: [Digest: ContinuousClock.Instant]] = [:]
         var observers: [@Sendable () -> Void] = []
         var room: RoomSource?
+        var lacking: Int64 = 0
+        /// The store's size, within 2 %.
+        var size: Int64 = 0
+        var wasCutOff = false
         var survival: (@Sendable () async -> PeerReply)?
         var holdings: HoldingsSource?
         var uses: (@Sendable ([ProfileRequest.Use], NodeID) -> Void)?
@@ -88,6 +92,7 @@ package final class ZoneView: Sendable {
     package var neighbors: [Neighbor] {
         let (members, secret) = (members, network.gossip.credentials.secret)
         let records = state.withLock { $0.records }
+        let now = clock.now
         return members.map { member in
             let record = records[member.node]
             let declared = record?.declaration
@@ -96,7 +101,8 @@ package final class ZoneView: Sendable {
                 isSteady: declared?.isSteady ?? false)
             return Neighbor(
                 member: member, profile: profile,
-                locality: record?.locality(over: link(to: member)) ?? .unmeasured, room: declared?.room)
+                locality: record?.locality(over: link(to: member)) ?? .unmeasured, room: record?.room(at: now)
+            )
         }
     }
 
@@ -109,6 +115,18 @@ package final class ZoneView: Sendable {
     package func setRoomSource(_ source: @escaping RoomSource) {
         state.withLock { ($0.room, $0.version) = (source, $0.version + 1) }
         changed()
+    }
+
+    /// The bytes in use for which this node has found no room in the zone.
+    var lacking: Int64 { state.withLock { $0.lacking } }
+
+    func declare(lacking: Int64) {
+        let hasChanged = state.withLock { state in
+            guard exchange(&state.lacking, with: lacking) != lacking else { return false }
+            state.version += 1
+            return true
+        }
+        if hasChanged { changed() }
     }
 
     func setSurvivalSource(_ source: @escaping @Sendable () async -> PeerReply) {
@@ -217,7 +235,7 @@ package final class ZoneView: Sendable {
 
     /// Replaces a member's room with one that it has just reported. Nil means that it accepts no copies.
     package func noteRoom(_ room: CopyRoom?, at node: NodeID) {
-        state.withLock { $0.records[node]?.declaration?.room = room }
+        state.withLock { $0.records[node]?.note(room: room, now: clock.now) }
     }
 
     // MARK: keeping the view current
@@ -278,6 +296,7 @@ package final class ZoneView: Sendable {
     /// a quarter is not declared.
     private func declare(isSteady: Bool) async {
         let size = try? await store.sizeLimit()
+        let isCutOff = isCutOff
         let hasChanged = state.withLock { state in
             var own = state.own
             own.isSteady = isSteady
@@ -286,7 +305,13 @@ package final class ZoneView: Sendable {
             {
                 own.capacity = size
             }
-            guard own != state.own else { return false }
+            // The neighbors may be waiting for the room that a smaller growth brings.
+            let hasGrown = size.map { $0 - state.size > state.size / 50 } ?? false
+            if let size, hasGrown || size < state.size - state.size / 50 { state.size = size }
+            let isAwaited = state.records.values.contains { $0.declaration?.room?.lacking ?? 0 > 0 }
+            // An outage changes the next victim.
+            let hasOtherValues = exchange(&state.wasCutOff, with: isCutOff) != isCutOff
+            guard own != state.own || hasGrown && isAwaited || hasOtherValues else { return false }
             (state.own, state.version) = (own, state.version + 1)
             return true
         }
@@ -365,7 +390,8 @@ package final class ZoneView: Sendable {
     }
 
     private func declaration() async -> StoreDeclaration {
-        let room = await state.withLock { $0.rule.copies > 1 ? $0.room : nil }?()
+        var room = await state.withLock { $0.rule.copies > 1 ? $0.room : nil }?()
+        room?.lacking = lacking
         let own = own
         return StoreDeclaration(capacity: own.capacity, isSteady: own.isSteady, room: room)
     }
@@ -378,7 +404,7 @@ package final class ZoneView: Sendable {
         do { request = try ProfileRequest(parsing: bytes) } catch { return .failed("\(error)") }
         switch request {
         case .exchange(let declared):
-            update(peer.id) { ($0.declaration, $0.isEarlierRelease) = (declared, false) }
+            update(peer.id) { $0.note(declared, now: clock.now) }
             return .ok(await declaration().encoded)
         case .padding(let size): return .ok([UInt8](repeating: 0, count: size))
         case .survival: return await state.withLock { $0.survival }?() ?? .busy(1000)
