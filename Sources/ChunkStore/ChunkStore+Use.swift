@@ -46,6 +46,9 @@ extension ChunkStore {
     /// The time on the clock of `ContentUse`.
     package var now: Int64 { environment.clock.milliseconds() }
 
+    /// Whether that clock runs at double speed to catch up with the system's.
+    package var isClockFast: Bool { usage.ages.isFast }
+
     /// Returns the zone's use of each blob, or nil for one that is not stored. The present is at time 0.
     package func uses(ofBlobs digests: [Digest]) async throws -> [ContentUse?] {
         await blobWriter.commitPendingWrites()
@@ -73,12 +76,19 @@ extension ChunkStore {
     }
 
     /// Adds what other nodes know about the use of blobs. The present is at time 0.
-    /// - Parameter areCopied: whether the blobs are about to arrive as copies, which is then no pull.
-    package func merge(uses: [Digest: ContentUse], areCopied: Bool = false) async throws {
+    /// - Parameter copies: what is about to arrive as a copy, which is then no pull.
+    package func merge(uses: [Digest: ContentUse], expecting copies: [Reference] = []) async throws {
         guard !uses.isEmpty else { return }
         let now = environment.clock.milliseconds()
-        try await maintenance.evictor.uses.merge(uses.mapValues { $0.shifted(by: now) }, areCopied: areCopied)
+        let parts = copies.map {
+            ($0.digest, $0.size > configuration.smallObjectLimit && ImageUse.isPart($0.name.text))
+        }
+        try await maintenance.evictor.uses.merge(
+            uses.mapValues { $0.shifted(by: now) }, copies: Dictionary(parts) { $0 || $1 })
     }
+
+    /// Notes that these blobs will not arrive as copies after all.
+    package func forgetExpectedCopies(_ digests: [Digest]) { maintenance.evictor.uses.forgetCopies(digests) }
 
     /// Returns whether an age limit removes a name that has been unused for this long.
     package func isExpired(_ name: ReferenceName, idle: Duration) -> Bool {

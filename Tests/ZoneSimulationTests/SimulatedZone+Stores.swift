@@ -82,6 +82,7 @@ extension SimulatedZone {
 
     func room(at node: SimulatedNode) -> CopyRoom {
         var room = CopyRoom(free: node.lowWatermark - node.used, surplus: 0, duplicate: 0)
+        room.ranksByValue = true
         if node.declared == nil, let victim = victims(at: node).first {
             node.declared = CopyRoom.Victim(use: node.use(of: victim.image), standing: victim.standing)
         }

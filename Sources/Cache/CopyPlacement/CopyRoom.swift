@@ -19,7 +19,10 @@ package struct CopyRoom: Hashable, Sendable {
     package var surplus: Int64
     /// The evictable bytes whose standing is `secondary` or `primary`.
     package var duplicate: Int64
-    /// Nil if the store has nothing to evict, is far from full, or runs release 0.6.0.
+    /// Whether the store gives up less valuable content for a copy. Release 0.6.0 does not, nor does a store that
+    /// refuses writes.
+    package var ranksByValue = false
+    /// Nil if the store has nothing to evict, or is far from full.
     package var victim: Victim?
     /// The bytes in use for which this store has found no room at its neighbors.
     package var lacking: Int64 = 0
@@ -40,7 +43,9 @@ package struct CopyRoom: Hashable, Sendable {
     /// - Parameter isNew: whether the item has just entered the zone, or is about to leave it.
     package func mayTake(_ size: Int64, of value: CopyValue, by rule: ValueRule, isNew: Bool) -> Bool {
         if size <= free { return true }
-        guard let floor = floor(by: rule) else { return size <= free + surplus + (isNew ? duplicate : 0) }
+        guard let floor = floor(by: rule) else {
+            return ranksByValue && free > 0 || size <= free + surplus + (isNew ? duplicate : 0)
+        }
         return value.displaces(floor)
     }
 }

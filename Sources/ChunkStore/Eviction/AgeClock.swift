@@ -60,6 +60,9 @@ final class AgeClock: Sendable {
         }
     }
 
+    /// Whether the clock runs at double speed for more than an hour to come.
+    var isFast: Bool { machine.milliseconds() - milliseconds > 3_600_000 }
+
     /// Whether the time should be saved even if nothing else is written.
     var isToBeKept: Bool {
         let now = milliseconds

@@ -11,6 +11,8 @@ package struct EvictionCandidate: Hashable, Sendable {
     package var isSmall: Bool
     /// Whether its use is that of an image which needs it.
     package var isPart = false
+    /// Whether other content was found to need it. It then comes after everything else.
+    package fileprivate(set) var isNeeded = false
 
     package init(key: Int64, size: Int64, use: ContentUse, isSmall: Bool = false) {
         self.key = key
@@ -21,7 +23,8 @@ package struct EvictionCandidate: Hashable, Sendable {
 
     /// Returns whether both are layers of the same image, which leave together.
     package func belongs(with other: EvictionCandidate) -> Bool {
-        isPart && other.isPart && !isSmall && !other.isSmall && use == other.use
+        isPart && other.isPart && !isSmall && !other.isSmall && abs(use.last - other.use.last) < 20
+            && abs(use.count - other.use.count) < 0.1
     }
 
     package func value(as standing: CopyStanding, by rule: ValueRule, at now: Int64) -> CopyValue {
@@ -36,11 +39,13 @@ package struct EvictionCandidate: Hashable, Sendable {
 package struct EvictionPolicy: Sendable {
     private struct Place: Comparable {
         let value: CopyValue
+        let isNeeded: Bool
         let isSmall: Bool
         let key: Int64
 
         /// The layers of an image go before its manifest.
         static func < (left: Place, right: Place) -> Bool {
+            guard left.isNeeded == right.isNeeded else { return right.isNeeded }
             guard left.value == right.value else { return left.value < right.value }
             return left.isSmall == right.isSmall ? left.key < right.key : right.isSmall
         }
@@ -50,6 +55,8 @@ package struct EvictionPolicy: Sendable {
     /// Ascending. It may have places of objects that have gone or changed.
     private var order: [Place] = []
     private var orderedAt: Int64?
+    /// When the marks of needed objects were last removed.
+    private var unmarkedAt: Int64 = 0
     /// The objects that have come or changed since the last `reconsider`.
     private var changed: Set<Int64> = []
     /// The position in `order` up to which this pass has evicted or skipped everything.
@@ -77,6 +84,14 @@ package struct EvictionPolicy: Sendable {
         insert(candidate)
     }
 
+    /// Moves objects to the end of the order for a while, so that each pass need not examine them again.
+    package mutating func markNeeded(_ keys: [Int64]) {
+        for case var candidate? in keys.map({ candidates[$0] }) where !candidate.isNeeded {
+            candidate.isNeeded = true
+            insert(candidate)
+        }
+    }
+
     package mutating func remove(_ key: Int64) {
         if let old = candidates.removeValue(forKey: key) { smallBytes -= Self.smallBytes(of: old) }
         changed.remove(key)
@@ -96,12 +111,18 @@ package struct EvictionPolicy: Sendable {
         guard let time = orderedAt, (0..<Int64(count / 10)).contains(now - time), order.count < 2 * count
         else {
             orderedAt = now
+            if !(0..<10 * Int64(count)).contains(now - unmarkedAt) {
+                unmarkedAt = now
+                for key in candidates.filter(\.value.isNeeded).keys { candidates[key]?.isNeeded = false }
+            }
             order = candidates.values.map { Self.place(of: $0, at: now) }.sorted()
             return
         }
         // The sort merges the two runs in linear time.
         let added = changed.compactMap { candidates[$0] }.map { Self.place(of: $0, at: time) }
-        if !added.isEmpty { order = (order + added.sorted()).sorted() }
+        guard !added.isEmpty else { return }
+        order += added.sorted()
+        order.sort()
     }
 
     /// Removes and returns the next victim, or nil if nothing is evictable. Objects that cannot be evicted
@@ -142,7 +163,8 @@ package struct EvictionPolicy: Sendable {
 
     private static func place(of candidate: EvictionCandidate, at time: Int64) -> Place {
         let value = candidate.value(as: .only, by: ValueRule(), at: time)
-        return Place(value: value, isSmall: candidate.isSmall, key: candidate.key)
+        return Place(
+            value: value, isNeeded: candidate.isNeeded, isSmall: candidate.isSmall, key: candidate.key)
     }
 
     private static func smallBytes(of candidate: EvictionCandidate) -> Int64 {

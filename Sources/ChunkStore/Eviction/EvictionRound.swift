@@ -9,11 +9,13 @@ package final class EvictionRound: Sendable {
     /// The usage that the store must reach, because a write or the disk needs the space. It is at least `target`.
     package let limit: Int64
     private let evictor: Evictor
+    private let isPaced: Bool
     private let pins = Mutex<PinnedContent?>(nil)
     fileprivate let dropped = Atomic(0)
     fileprivate let lowestUsage = Atomic(Int64.max)
 
-    init(_ evictor: Evictor, target: Int64, limit: Int64) {
+    init(_ evictor: Evictor, target: Int64, limit: Int64, isPaced: Bool = false) {
+        self.isPaced = isPaced
         (self.evictor, self.target, self.limit) = (evictor, target, max(limit, target))
     }
 
@@ -38,7 +40,9 @@ package final class EvictionRound: Sendable {
         -> [EvictionCandidate]
     {
         try await evictor.reorder()
-        return evictor.state.withLock { $0.policy.lowest(bytes: bytes, among: isCandidate) }
+        return evictor.state.withLock { state in
+            state.policy.lowest(bytes: bytes) { !$0.isNeeded && isCandidate($0) }
+        }
     }
 
     /// Returns those of the blobs that can be evicted now, and that nothing needs.
@@ -53,7 +57,7 @@ package final class EvictionRound: Sendable {
             let candidate = candidates([row.id]).first, !evictor.isBusy(row.digest)
         else { return false }
         if isLastCopy, row.location == .file,
-            try await evictor.deduplicateInstead(row, candidate, isPaced: false)
+            try await evictor.deduplicateInstead(row, candidate, isPaced: isPaced)
         {
             return false
         }
@@ -84,10 +88,12 @@ extension Evictor {
     /// Lets the advisor evict before `incoming` bytes are written.
     /// - Returns: the usage down to which the policy must then evict, and whether the advisor has reached it. What other
     ///   writers have added since then calls for new advice, because the policy might evict an only copy for it.
-    func consultAdvisor(target: Int64, incoming: Int64) async throws -> (target: Int64, isReached: Bool) {
+    func consultAdvisor(target: Int64, incoming: Int64, isPaced: Bool) async throws -> (
+        target: Int64, isReached: Bool
+    ) {
         guard let advisor = advisor.withLock({ $0 }) else { return (target, false) }
         let levels = try await environment.pool.run { try self.blobWriter.space.levels() }
-        let round = EvictionRound(self, target: target, limit: levels.limit - incoming)
+        let round = EvictionRound(self, target: target, limit: levels.limit - incoming, isPaced: isPaced)
         let advised = await consult(advisor, round)
         return (advised, round.lowestUsage.load(ordering: .relaxed) <= advised)
     }
@@ -116,9 +122,11 @@ extension Evictor {
     func evictable(_ keys: [Int64], pins: PinnedContent) async throws -> [EvictableBlob] {
         try await index.readers.read { connection in
             try connection.blobs(ids: keys).compactMap { row in
-                guard try !connection.isNeeded(row), try connection.isEvictable(row, by: pins) else {
+                if try connection.isNeeded(row) {
+                    self.state.withLock { $0.policy.markNeeded([row.id]) }
                     return nil
                 }
+                guard try connection.isEvictable(row, by: pins) else { return nil }
                 return EvictableBlob(
                     key: row.id, digest: row.digest, size: row.size,
                     references: try connection.references(ofBlob: row.id))

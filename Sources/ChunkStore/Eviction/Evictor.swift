@@ -25,6 +25,8 @@ final class Evictor: SpaceReclaimer {
     }
     enum Selection {
         case files
+        /// Everything except the small objects.
+        case large
         /// Everything except the small objects that something else needs.
         case unneeded
         case all
@@ -174,7 +176,8 @@ final class Evictor: SpaceReclaimer {
                 if surplus > 0 { lowWater = min(lowWater, space.used - surplus) }
                 guard space.used > lowWater else { return true }
                 await evictDeltas(includesRecent: false) { [lowWater] in space.used > lowWater }
-                let (target, isReached) = try await consultAdvisor(target: lowWater, incoming: incoming)
+                let (target, isReached) = try await consultAdvisor(
+                    target: lowWater, incoming: incoming, isPaced: isPaced)
                 let ranOut =
                     isReached
                     ? false
@@ -201,11 +204,11 @@ final class Evictor: SpaceReclaimer {
     private func evict(downTo target: Int64, incoming: Int64, sparesBases: Bool, isPaced: Bool) async throws
         -> Bool
     {
-        for selection in [Selection.unneeded, .all] {
+        let isReachable = try await canFree(usedAfterCompaction() - target, sparesBases: sparesBases)
+        for selection in isReachable ? [Selection.unneeded, .all] : [.large, .unneeded, .all] {
             try await reorder()
             var pins = try await self.pins()
-            var evictsSmallObjects =
-                selection == .unneeded ? try await hasEvictableFile(pins, sparesBases) : false
+            var evictsSmallObjects = isReachable && selection == .unneeded
             var last: EvictionCandidate?
             while try await usedAfterCompaction() > target || continuesImage(of: last) {
                 pins = try await self.pins(since: pins)
@@ -267,14 +270,20 @@ final class Evictor: SpaceReclaimer {
         return pins
     }
 
-    private func hasEvictableFile(_ pins: PinnedContent, _ sparesBases: Bool) async throws -> Bool {
-        try await index.readers.read { connection in
-            try connection.blobsInFiles().contains { id in
+    /// Returns whether the evictable files and all small objects have this many bytes.
+    private func canFree(_ bytes: Int64, sparesBases: Bool) async throws -> Bool {
+        let pins = try await pins()
+        let needed = bytes - state.withLock { $0.policy.smallBytes }
+        return try await index.readers.read { connection in
+            var left = needed
+            for id in try connection.blobsInFiles() where left > 0 {
                 guard let row = try connection.blob(id: id),
-                    !self.isBusy(row.digest, sparesBases: sparesBases)
-                else { return false }
-                return try connection.isEvictable(row, by: pins)
+                    !self.isBusy(row.digest, sparesBases: sparesBases),
+                    try connection.isEvictable(row, by: pins)
+                else { continue }
+                left -= row.size
             }
+            return left <= 0
         }
     }
 
@@ -310,14 +319,20 @@ final class Evictor: SpaceReclaimer {
             while true {
                 var failure: (any Error)?
                 let chosen = self.state.withLock { state in
-                    state.policy.evict { candidate in
+                    var needed: [Int64] = []
+                    defer { state.policy.markNeeded(needed) }
+                    return state.policy.evict { candidate in
                         do {
-                            if selection == .files, candidate.isSmall { return false }
+                            if selection == .files || selection == .large, candidate.isSmall { return false }
+                            if selection == .unneeded, candidate.isNeeded { return false }
                             guard candidate.key > 0, let row = try connection.blob(id: candidate.key) else {
                                 return true
                             }
                             if selection == .files, row.location != .file { return false }
-                            if selection == .unneeded, try connection.isNeeded(row) { return false }
+                            if selection == .unneeded, try connection.isNeeded(row) {
+                                needed.append(row.id)
+                                return false
+                            }
                             if self.isBusy(row.digest, sparesBases: sparesBases) { return false }
                             return try connection.isEvictable(row, by: pins)
                         } catch {

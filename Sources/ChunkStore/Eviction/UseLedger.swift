@@ -36,6 +36,7 @@ final class UseLedger: Sendable {
     private let index: StoreIndex
     private let usage: UsageTracker
     private let images: ImageUse
+    private let startTime: Int64
     private let state = Mutex(State())
     private let updating = AsyncMutex()
     /// Entries of `absent` and `evicted` leave only to make room.
@@ -45,6 +46,7 @@ final class UseLedger: Sendable {
         self.environment = environment
         self.index = index
         self.usage = usage
+        startTime = environment.clock.milliseconds()
         images = ImageUse(index: index, pinResolver: pinResolver)
     }
 
@@ -67,7 +69,12 @@ final class UseLedger: Sendable {
 
     private func recorded(_ row: BlobRow, in connection: SQLiteConnection) throws(StoreError) -> BlobUse? {
         if let known = state.withLock({ $0.unwritten[row.digest] }) { return known }
-        return try connection.use(ofBlob: row.id)
+        guard var known = try connection.use(ofBlob: row.id) else { return nil }
+        // An earlier release has served it since, or the node has crashed.
+        if row.hits > 0, row.used - known.use.last > 2 * Self.pullDuration, row.used < startTime {
+            known.use = known.use.adding(2, at: row.used)
+        }
+        return known
     }
 
     /// Returns the blobs whose use has changed since the last call.
@@ -112,22 +119,31 @@ final class UseLedger: Sendable {
     }
 
     /// Merges uses that other nodes know of.
-    /// - Parameter areCopied: whether the blobs that are not stored are about to arrive as copies.
-    func merge(_ uses: [Digest: ContentUse], areCopied: Bool) async throws {
+    /// - Parameter copies: the blobs that are about to arrive as copies, and whether each is a layer.
+    func merge(_ uses: [Digest: ContentUse], copies: [Digest: Bool]) async throws {
         try await updating.locked {
             try await index.readers.read { connection in
                 for (digest, use) in uses {
                     if let row = try connection.blob(digest) {
                         let own = try self.use(of: row, in: connection)
-                        guard own.merged(with: use) != own else { continue }
+                        guard use.adds(to: own) else { continue }
                         let isPart = try self.recorded(row, in: connection)?.isPart ?? false
                         let merged = BlobUse(use: own.merged(with: use), isPart: isPart)
                         self.state.withLock { Self.set(merged, of: digest, in: &$0) }
-                    } else if areCopied {
-                        self.state.withLock {
-                            self.remember(.expected(BlobUse(use: use), isCopy: true), of: digest, in: &$0)
-                        }
+                    } else if let isPart = copies[digest] {
+                        let expected = Absent.expected(BlobUse(use: use, isPart: isPart), isCopy: true)
+                        self.state.withLock { self.remember(expected, of: digest, in: &$0) }
                     }
+                }
+            }
+        }
+    }
+
+    func forgetCopies(_ digests: [Digest]) {
+        state.withLock { state in
+            for digest in digests {
+                if case .expected(_, isCopy: true)? = state.absent.value(for: digest, now: epoch) {
+                    state.absent.remove(digest)
                 }
             }
         }

@@ -38,6 +38,11 @@ package struct ContentUse: Hashable, Sendable {
         return ContentUse(last: time, count: max(count(at: time), other.count(at: time)))
     }
 
+    /// Returns whether this account has a pull that the other lacks. Travel between nodes changes a use slightly.
+    package func adds(to other: ContentUse) -> Bool {
+        last - other.last >= Self.pullGap || count(at: other.last) > other.count + 0.1
+    }
+
     /// Returns the same use on a clock that is ahead by `offset`.
     package func shifted(by offset: Int64) -> ContentUse {
         var use = self

@@ -43,14 +43,24 @@ package struct ValueRule: Hashable, Sendable {
     private static let leastAge: Int64 = 10_000
 
     private let copies: Int
-    private let isCutOff: Bool
+    private var isCutOff: Bool
+    private let isClockFast: Bool
 
     /// - Parameters:
     ///   - copies: the number of copies that the zone should have.
     ///   - isCutOff: whether only copies may be impossible to fetch again.
-    package init(copies: Int = 1, isCutOff: Bool = false) {
+    ///   - isClockFast: whether content ages at double speed, as it does after a long power cut.
+    package init(copies: Int = 1, isCutOff: Bool = false, isClockFast: Bool = false) {
         self.copies = copies
         self.isCutOff = isCutOff
+        self.isClockFast = isClockFast
+    }
+
+    /// The rule for a further copy, which is never irreplaceable.
+    package var forSpares: ValueRule {
+        var rule = self
+        rule.isCutOff = false
+        return rule
     }
 
     /// A daily pull can be late, so repeated pulls keep content in use for half a day longer.
@@ -62,17 +72,16 @@ package struct ValueRule: Hashable, Sendable {
         let standing = copies > 1 || standing == .only ? standing : .surplus
         let age = log2(Double(max(0, now - use.last) + Self.leastAge))
         let isIrreplaceable = isCutOff && standing == .only
-        if standing != .surplus, Self.isInUse(use, at: now) {
+        if standing != .surplus, Self.isInUse(use, at: isClockFast ? now - (now - use.last) / 2 : now) {
             // The second copy of content that was pulled twice outranks the only copy of what was pulled once.
-            let share = standing == .only ? 1 : standing == .primary ? 0.65 : 0.6
+            let share = standing == .only ? 1 : 0.6
             let level = log2(use.count(at: now) * share) - Self.ageWeightInUse * age
             return CopyValue(isIrreplaceable: isIrreplaceable, tier: .inUse, level: level)
         }
         let aging: Double =
             switch standing {
             case .only: 1
-            case .primary: 5
-            case .secondary: 6
+            case .primary, .secondary: 6
             case .surplus: 32
             }
         let level = Self.countWeightEarlier * log2(use.count) - age - log2(aging)

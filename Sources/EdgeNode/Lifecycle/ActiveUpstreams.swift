@@ -26,8 +26,12 @@ struct ActiveUpstreams: Sendable {
     let recentFailures = RecentFailures()
 
     /// Returns whether the link to a parent is down now, or connections to an upstream have just failed.
-    /// - Parameter parentOutages: as for `states`.
-    func hasOutage(parentOutages: [String: String?], cluster: ClusterRuntime?) -> Bool {
+    /// - Parameters:
+    ///   - parentOutages: as for `states`.
+    ///   - memory: how long a failure counts while the upstream is not contacted again.
+    func hasOutage(
+        parentOutages: [String: String?], cluster: ClusterRuntime?, memory: Duration = RecentFailures.lifetime
+    ) -> Bool {
         let all = ofModules + ofRegistries + parents
         let failing = pool.health.filter { health in
             let errors = metrics[health.upstream].errors
@@ -36,7 +40,8 @@ struct ActiveUpstreams: Sendable {
             if all.contains(where: { $0.name == health.upstream && pool.refusesConnections($0) }) {
                 count += 1 + errors.value(.refused)
             }
-            return recentFailures.update(count: count, of: health.upstream, at: .now) && health.state != .up
+            return recentFailures.update(count: count, of: health.upstream, at: .now, lifetime: memory)
+                && health.state != .up
         }
         if case .unreachable? = siteNodes?.selection.value.status { return true }
         let lacksParent = parents.contains { parent in

@@ -304,7 +304,8 @@ final class NodeComponents: Sendable {
         await shareLogins(in: cluster, logger: logger)
         let parts = ZoneComponents(configuration, cluster: cluster, over: persistent, pins: fleet.pins) {
             [weak self] in
-            self?.serving.withLock { $0.upstreams }.hasOutage(parentOutages: [:], cluster: cluster) ?? false
+            self?.serving.withLock { $0.upstreams }.hasOutage(
+                parentOutages: [:], cluster: cluster, memory: ZoneComponents.outageMemory) ?? false
         } intake: { [weak self] in
             self?.serving.withLock { LocalCopyIntake(images: $0.registry.responder, modules: $0.modules) }
         }

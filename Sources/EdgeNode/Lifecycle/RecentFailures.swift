@@ -13,13 +13,15 @@ final class RecentFailures: Sendable {
 
     /// Records an upstream's number of failures.
     /// - Returns: whether that number has grown within `lifetime`.
-    func update(count: Int, of upstream: String, at now: ContinuousClock.Instant) -> Bool {
+    func update(
+        count: Int, of upstream: String, at now: ContinuousClock.Instant, lifetime: Duration = lifetime
+    ) -> Bool {
         upstreams.withLock { upstreams in
             var failures = upstreams[upstream] ?? Failures()
             if count > failures.count { failures.lastIncrease = now }
             failures.count = count
             upstreams[upstream] = failures
-            return failures.lastIncrease.map { now < $0 + Self.lifetime } ?? false
+            return failures.lastIncrease.map { now < $0 + lifetime } ?? false
         }
     }
 }

@@ -29,7 +29,7 @@ struct ValueRuleTests {
 
     @Test func furtherCopiesAreDiscounted() {
         for hours: Int64 in [0, 10, 100] {
-            let values = CopyStanding.allCases.map { value($0, hoursAgo: hours) }
+            let values = [CopyStanding.surplus, .secondary, .only].map { value($0, hoursAgo: hours) }
             #expect(zip(values, values.dropFirst()).allSatisfy { $0 < $1 })
         }
         #expect(value(.surplus, hoursAgo: 0, pulls: 64) < value(.secondary, hoursAgo: 24))
@@ -41,6 +41,11 @@ struct ValueRuleTests {
         let rule = ValueRule(copies: 2, isCutOff: true)
         #expect(value(.primary, hoursAgo: 0, pulls: 64, by: rule) < value(.only, hoursAgo: 9000, by: rule))
         #expect(value(.only, hoursAgo: 1, by: rule).displaces(value(.only, hoursAgo: 9000, by: rule)))
+    }
+
+    @Test func aClockThatCatchesUpDoesNotShortenTheDay() {
+        #expect(value(.secondary, hoursAgo: 47, by: ValueRule(copies: 2, isClockFast: true)).tier == .inUse)
+        #expect(value(.secondary, hoursAgo: 47).tier == .earlier)
     }
 
     @Test func similarCopiesDoNotDisplaceEachOther() {

@@ -158,7 +158,12 @@ final class CopyReceiver: Sendable {
         wanted = await fitting(wanted, of: job.offer, &outcomes)
         let taken = wanted.map(\.index) + items.indices.filter { outcomes[$0] == .held }
         let uses = taken.map { (items[$0].reference.digest, items[$0].knownUse) }
-        try await store.merge(uses: Dictionary(uses) { $0.merged(with: $1) }, areCopied: true)
+        let arriving = wanted.map { items[$0.index].reference }
+        try await store.merge(uses: Dictionary(uses) { $0.merged(with: $1) }, expecting: arriving)
+        defer {
+            store.forgetExpectedCopies(
+                wanted.filter { outcomes[$0.index] != .stored }.map { items[$0.index].reference.digest })
+        }
         for kind in CopyKind.allCases {
             for isLarge in [false, true] {
                 let group = wanted.filter {
@@ -174,6 +179,9 @@ final class CopyReceiver: Sendable {
         var idle: [ReferenceName: Duration] = [:]
         for item in wanted where outcomes[item.index] == .stored {
             let reference = items[item.index].reference
+            context.logger.debug(
+                "copied \(reference.digest): \(item.cost) bytes, \(job.offer.reason), last used \(-items[item.index].knownUse.last / 1000) s ago"
+            )
             context.coordinator.metrics.copiesReceived.add()
             context.coordinator.metrics.copyBytesReceived.add(Int(reference.size))
             // The small files of modules would displace the records of layers and zips.
@@ -229,13 +237,13 @@ final class CopyReceiver: Sendable {
     private func fitting(_ wanted: [Wanted], of offer: CopyOffer, _ outcomes: inout [CopyOutcome]) async
         -> [Wanted]
     {
-        let values = context.view.values(isCutOff: offer.isCutOff)
+        let values = context.view.values()
         let units = Dictionary(grouping: wanted.filter { $0.cost > 0 }) { offer.items[$0.index].knownUse }
             .map { use, parts in
                 let largest = parts.map(\.cost).reduce(0, max)
                 let standing = CopyOffer.standing(ofSize: largest, for: offer.reason, in: context.store)
                 // A spare copy of a small object must not displace what cannot be fetched again.
-                let rule = offer.reason == .urgent ? values : ValueRule(copies: context.view.rule.copies)
+                let rule = offer.reason == .urgent ? values : values.forSpares
                 return (parts: parts, value: rule.value(of: use, as: standing, at: 0))
             }
             .sorted { $0.value > $1.value }

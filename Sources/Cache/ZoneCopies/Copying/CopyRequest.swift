@@ -45,8 +45,6 @@ package struct CopyOffer: Hashable, Sendable {
     package var reason: Reason
     package var heads: [CopiedTreeHead]
     package var items: [Item]
-    /// Whether an upstream or a holder is out of the sender's reach.
-    package var isCutOff = false
 
     package init(id: UInt64, reason: Reason, heads: [CopiedTreeHead], items: [Item]) {
         (self.id, self.reason, self.heads, self.items) = (id, reason, heads, items)
@@ -82,8 +80,7 @@ package enum CopyRequest: Hashable, Sendable {
             for _ in 0..<(try reader.readCount(limit: CopyOffer.itemLimit)) {
                 offer.items.append(try Self.item(from: &reader))
             }
-            offer.isCutOff = flags & 2 != 0
-            for index in offer.items.indices where flags & 4 != 0 {
+            for index in offer.items.indices where flags & 2 != 0 {
                 offer.items[index].use = try ContentUse(from: &reader)
             }
             self = .offer(offer, isBusy: flags & 1 != 0)
@@ -124,7 +121,7 @@ package enum CopyRequest: Hashable, Sendable {
             writer.write(UInt8(1))
             writer.write(offer.id)
             let hasUses = offer.items.contains { $0.use != nil }
-            writer.write(UInt8((isBusy ? 1 : 0) | (offer.isCutOff ? 2 : 0) | (hasUses ? 4 : 0)))
+            writer.write(UInt8((isBusy ? 1 : 0) | (hasUses ? 2 : 0)))
             writer.write(offer.reason.rawValue)
             writer.writeNumber(offer.heads.count)
             for head in offer.heads {

@@ -51,11 +51,11 @@ struct CopySender: Sendable {
             return Array(targets.prefix(max(missing, 0)))
         }
 
-        mutating func note(_ outcome: CopyOutcome) {
+        mutating func note(_ outcome: CopyOutcome, from neighbor: Neighbor) {
             // An outdated value needs no further copies.
             if outcome == .superseded { missing = 0 } else if outcome.counts { missing -= 1 }
             if outcome == .failed { mayRecover = true }
-            if outcome == .noRoom { lacksRoom = true }
+            if outcome == .noRoom, neighbor.room?.ranksByValue == true { lacksRoom = true }
         }
     }
 
@@ -159,7 +159,7 @@ struct CopySender: Sendable {
                     })
                 else { return true }
                 // The inventory shows that a copy which the neighbor once stored is gone.
-                if entry.outcome != .stored { placement.note(entry.outcome) }
+                if entry.outcome != .stored { placement.note(entry.outcome, from: neighbor) }
                 remainder.note(entry)
                 return false
             }
@@ -175,7 +175,9 @@ struct CopySender: Sendable {
                 for: Self.group(of: reference.name), size: reference.size,
                 value: values.value(of: placement.item.knownUse, as: standing, at: 0), by: values,
                 isNew: reason != .replacement, among: candidates)
-            if ranked.count < candidates.count { placement.lacksRoom = true }
+            placement.lacksRoom =
+                placement.lacksRoom
+                || candidates.contains { $0.room.ranksByValue && !ranked.contains($0.profile) }
             placement.targets =
                 others.filter { near.contains($0.member.node) }.sorted {
                     $0.profile.outranks($1.profile, for: item)
@@ -232,7 +234,7 @@ struct CopySender: Sendable {
             }
             for ((neighbor, indices), outcomes) in zip(offers, results) {
                 for (index, outcome) in zip(indices, outcomes) {
-                    placements[index].note(outcome)
+                    placements[index].note(outcome, from: neighbor)
                     if outcome.counts { remainder.taker = neighbor.member.node }
                     let key = key(items[index].reference, neighbor)
                     remainder.note(
@@ -268,14 +270,13 @@ struct CopySender: Sendable {
             rest = rest.dropFirst(batch.count)
             let heads = context.host.intake()?.treeHeads(
                 includingPrivate: neighbor.member.roles.contains(.private))
-            var offer = CopyOffer(
+            let offer = CopyOffer(
                 id: .random(in: 0 ... .max), reason: reason,
                 heads: Array(heads?.prefix(CopyOffer.headLimit) ?? []),
                 items: Array(batch))
-            offer.isCutOff = context.view.isCutOff
             if offer.heads.isEmpty, offer.items.isEmpty { break }
             let node = neighbor.member.node
-            let result = await context.network.services.copyTraffic.sending(to: node) { [offer] in
+            let result = await context.network.services.copyTraffic.sending(to: node) {
                 await send(offer, to: node)
             }
             guard let result, result.outcomes.count == batch.count else { break }

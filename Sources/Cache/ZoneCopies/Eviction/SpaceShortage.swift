@@ -16,6 +16,7 @@ final class SpaceShortage: Sendable {
 
     /// How soon a shortage is checked again. Content leaves use, and stores grow, without any event.
     private static let interval = Duration.seconds(60)
+    private static let confirmation = Duration.seconds(15)
     private static let lostLimit = 1 << 16
     /// Allows for the small objects and the index.
     private static let overhead = 1.1
@@ -39,16 +40,19 @@ final class SpaceShortage: Sendable {
         let lost = state.withLock { Array($0.lost) }
         let holders = await view.holders(ofBlobs: lost.map(\.key))
         let absent = Set((try? await view.store.absentBlobs(among: lost.map(\.key))) ?? lost.map(\.key))
+        let free = view.neighbors.filter { $0.locality == .local }.compactMap(\.room?.free).max() ?? 0
         let (found, previous) = state.withLock { state in
             for ((digest, entry), holders) in zip(lost, holders)
             where !holders.isEmpty || !absent.contains(digest) || !ValueRule.isInUse(entry.use, at: now) {
                 state.lost[digest] = nil
             }
+            // The stores have grown, and will keep the content when it returns.
+            if state.lost.values.reduce(0, { $0 + $1.size }) <= free { state.lost = [:] }
             let found = state.lost.values.reduce(unplaced) { $0 + $1.size }
             return (found, exchange(&state.found, with: found))
         }
         view.declare(lacking: previous > 0 ? found : 0)
-        return found == 0 ? nil : previous > 0 ? Self.interval : ScanSchedule.grace
+        return found == 0 ? nil : previous > 0 ? Self.interval : Self.confirmation
     }
 
     /// Updates the warning from the declarations of this node and its local neighbors.

@@ -1,17 +1,27 @@
 internal import ChunkStore
 internal import CopyPlacement
+internal import Logging
 internal import PeerExchange
 internal import Support
 
 /// Evicts a store's least valuable copies, for the duration of one `EvictionRound`. A duplicate goes only if a
 /// neighbor promises to keep its own.
 struct ValueEviction {
-    struct Victim: Sendable {
+    struct Victim: Comparable, Sendable {
         let candidate: EvictionCandidate
         let standing: CopyStanding
         let value: CopyValue
 
         var key: Int64 { candidate.key }
+
+        /// The layers of an image go before its manifest.
+        static func < (left: Victim, right: Victim) -> Bool {
+            (left.value, left.candidate.isSmall ? 1 : 0, left.key) < (
+                right.value, right.candidate.isSmall ? 1 : 0, right.key
+            )
+        }
+
+        func continues(_ previous: Victim?) -> Bool { previous?.candidate.belongs(with: candidate) ?? false }
     }
 
     /// The number of a blob's holders that are asked, one after another.
@@ -27,6 +37,8 @@ struct ValueEviction {
     private let uses: ZoneUses
     /// The standings of the duplicates. Everything else counts as an only copy.
     private var duplicates: [Int64: CopyStanding]
+    /// The duplicates by the values that they had when they were first needed.
+    private var orderedDuplicates: [Victim]?
     private let newestOnlyCopies: [Int64]
     /// The blobs that have gone or cannot be evicted now.
     private var skipped: Set<Int64> = []
@@ -59,7 +71,7 @@ struct ValueEviction {
         -> [(victim: Victim, blob: EvictableBlob?)]
     {
         // Each pass can reveal pins, readers and the neighbors' uses, and then looks twice as far.
-        var reach = max(bytes, 1)
+        var reach = max(bytes, 64 << 10)
         while true {
             reach = min(reach, 1 << 60) * 2
             let lowest = try await lowest(bytes: reach)
@@ -70,8 +82,9 @@ struct ValueEviction {
             var chosen: [Victim] = []
             var left = bytes
             for victim in try await self.lowest(bytes: reach) {
-                let continuesImage = chosen.last.map { victim.candidate.belongs(with: $0.candidate) } ?? false
-                guard left > 0 || continuesImage, limit?.displaces(victim.value) ?? true else { break }
+                guard left > 0 || victim.continues(chosen.last), limit?.displaces(victim.value) ?? true else {
+                    break
+                }
                 chosen.append(victim)
                 left -= victim.candidate.size
             }
@@ -81,31 +94,42 @@ struct ValueEviction {
         }
     }
 
-    private func lowest(bytes: Int64) async throws -> [Victim] {
-        let only = try await round.lowest(bytes: bytes) {
+    private func victim(_ candidate: EvictionCandidate, at now: Int64) -> Victim {
+        let standing = duplicates[candidate.key] ?? .only
+        return Victim(
+            candidate: candidate, standing: standing,
+            value: candidate.value(as: standing, by: values, at: now))
+    }
+
+    private mutating func lowest(bytes: Int64) async throws -> [Victim] {
+        let only = try await round.lowest(bytes: bytes) { [duplicates, skipped] in
             duplicates[$0.key] == nil && !skipped.contains($0.key)
         }
         let now = round.now
-        let all = (only + round.candidates(duplicates.keys.filter { !skipped.contains($0) })).map {
-            candidate in
-            let standing = duplicates[candidate.key] ?? .only
-            return Victim(
-                candidate: candidate, standing: standing,
-                value: candidate.value(as: standing, by: values, at: now))
-        }
+        let ordered =
+            orderedDuplicates ?? round.candidates(duplicates.keys).map { victim($0, at: now) }.sorted()
+        orderedDuplicates = ordered
+        // Values only rise during a round, so the duplicates beyond these cannot be among the lowest.
+        var shared: [Victim] = []
         var left = bytes
-        var last: EvictionCandidate?
-        return all.sorted {
-            ($0.value, $0.candidate.isSmall ? 1 : 0, $0.key) < (
-                $1.value, $1.candidate.isSmall ? 1 : 0, $1.key
-            )
-        }.prefix { victim in
-            defer {
-                left -= victim.candidate.size
-                last = victim.candidate
+        for earlier in ordered where duplicates[earlier.key] != nil && !skipped.contains(earlier.key) {
+            guard left > 0 || earlier.continues(shared.last) else { break }
+            guard let current = round.candidates([earlier.key]).first.map({ victim($0, at: now) }) else {
+                continue
             }
-            return left > 0 || last.map(victim.candidate.belongs(with:)) == true
-        }.map { $0 }
+            shared.append(current)
+            if current.standing == earlier.standing, current.candidate.use == earlier.candidate.use {
+                left -= current.candidate.size
+            }
+        }
+        var lowest: [Victim] = []
+        left = bytes
+        for victim in (only.map { victim($0, at: now) } + shared).sorted() {
+            guard left > 0 || victim.continues(lowest.last) else { break }
+            lowest.append(victim)
+            left -= victim.candidate.size
+        }
+        return lowest
     }
 
     /// Evicts in the order of value until the usage is at most `target`.
@@ -123,7 +147,11 @@ struct ValueEviction {
         while true {
             let excess = try await round.used() - spared.reduce(0) { $0 + $1.size } - target
             guard excess > 0 else { return spared }
-            let victims = try await victims(of: excess, below: limit)
+            var victims = try await victims(of: excess, below: limit)
+            // If pinned or open layers keep the store full, it decides itself whether small objects are worth evicting.
+            if victims.reduce(0, { $0 + $1.victim.candidate.size }) < excess {
+                victims.removeAll(where: \.victim.candidate.isSmall)
+            }
             guard !victims.isEmpty else { return spared }
             let shared = victims.filter { $0.victim.standing != .only }.compactMap(\.blob)
             if !shared.isEmpty {
@@ -133,8 +161,11 @@ struct ValueEviction {
             } else if !hasSearchedNewest {
                 try await searchNewest()
             } else {
+                // A small object that a neighbor has needs no handover.
+                let small = victims.filter(\.victim.candidate.isSmall).compactMap(\.blob)
+                let copied = Set(await ranking.rank(small).filter { !$0.holders.isEmpty }.map(\.blob.key))
                 let last = victims.filter { victim, blob in
-                    guard let blob, isSpared(victim, blob) else { return true }
+                    guard let blob, !copied.contains(blob.key), isSpared(victim, blob) else { return true }
                     spared.append(blob)
                     return false
                 }
@@ -144,7 +175,7 @@ struct ValueEviction {
                         try await round.dropPartial(victim.key)
                         continue
                     }
-                    if try await round.drop(blob, isLastCopy: true) { dropped.append(blob.key) }
+                    try await drop(blob, as: .only)
                 }
             }
         }
@@ -171,6 +202,7 @@ struct ValueEviction {
             guard let holders = holders[blob.key] else { continue }
             found[blob.key] = holders
             duplicates[blob.key] = ranking.rank(blob, holders: holders).standing
+            orderedDuplicates = nil
         }
         return !holders.isEmpty
     }
@@ -199,8 +231,17 @@ struct ValueEviction {
                 queries.marks.withLock({ $0.commit(item) })
             else { continue }
             skipped.insert(key)
-            if try await round.drop(victim.blob) { dropped.append(key) }
+            try await drop(victim.blob, as: victim.standing)
         }
+    }
+
+    private mutating func drop(_ blob: EvictableBlob, as standing: CopyStanding) async throws {
+        let use = round.candidates([blob.key]).first?.use
+        guard try await round.drop(blob, isLastCopy: standing == .only), let use else { return }
+        dropped.append(blob.key)
+        view.logger.debug(
+            "evicted \(blob.digest): \(blob.size) bytes, \(standing) copy, last used \((round.now - use.last) / 1000) s ago"
+        )
     }
 
     /// Returns the keys of the blobs that one of their holders promises to keep.

@@ -18,14 +18,19 @@ package final class ZoneEviction: Sendable {
         /// Until this time, no write waits for a handover.
         var pausedUntil: ContinuousClock.Instant?
         var isHandingOverAhead = false
-        /// The next victim when it was last looked for.
+        /// The next victim when it was last looked for, on the clock of the store.
         var victim: CopyRoom.Victim?
+        var nextSearch: ContinuousClock.Instant?
+        /// The blobs that no neighbor has taken in the last handover ahead of need.
+        var refused: Set<Digest> = []
     }
 
     /// How long a write waits for a handover.
     private static let handoverTimeout = Duration.seconds(3)
     /// How long no write waits after a handover has failed.
     private static let handoverPause = Duration.seconds(10)
+    /// The most blobs that one round hands over ahead of need.
+    private static let aheadLimit = 1024
     /// The most bytes of only copies that are freed beyond a write's need, so that the next write finds space.
     private static let marginLimit: Int64 = 16 << 20
 
@@ -38,6 +43,7 @@ package final class ZoneEviction: Sendable {
     let uses: ZoneUses
     let shortage: SpaceShortage
     private let state = Mutex(State())
+    private let victimSearches = SingleFlight<Bool, Void>()
 
     package init(coordinator: FetchCoordinator, view: ZoneView) {
         (store, unstored, self.view) = (coordinator.store, coordinator.unstored, view)
@@ -71,25 +77,41 @@ package final class ZoneEviction: Sendable {
             return CopyRoom(free: 0, surplus: 0, duplicate: 0)
         }
         let bytes = await ranking.bytes()
-        return CopyRoom(
+        var room = CopyRoom(
             free: levels.low - store.usedBytes, surplus: bytes[.surplus, default: 0],
-            duplicate: bytes[.secondary, default: 0] + bytes[.primary, default: 0],
-            // Ordering a store takes memory, which one that is half empty does not need.
-            victim: store.usedBytes > levels.low / 2 ? await nextVictim() : nil)
+            duplicate: bytes[.secondary, default: 0] + bytes[.primary, default: 0])
+        room.ranksByValue = true
+        // Ordering a store takes memory, which one that is half empty does not need.
+        if store.usedBytes > levels.low / 2 { room.victim = await nextVictim() }
+        return room
     }
 
-    /// While the store evicts, the previous victim stands in.
+    /// The previous victim stands in while the store evicts, and after a long search.
     private func nextVictim() async -> CopyRoom.Victim? {
+        let start = view.clock.now
+        if state.withLock({ $0.nextSearch ?? start <= start }) {
+            _ = try? await victimSearches.value(for: true, within: .milliseconds(500), clock: view.clock) {
+                await self.searchVictim()
+            }
+        }
+        return state.withLock { $0.victim }.map {
+            CopyRoom.Victim(use: $0.use.shifted(by: -store.now), standing: $0.standing)
+        }
+    }
+
+    private func searchVictim() async {
         let census = ranking.lastCensus
+        let start = view.clock.now
         let found = try? await store.previewEviction { round -> [CopyRoom.Victim] in
             var eviction = eviction(round, by: view.values(), census: census)
             return try await eviction.victims(of: 1).prefix(1).map { victim, _ in
-                CopyRoom.Victim(use: victim.candidate.use.shifted(by: -round.now), standing: victim.standing)
+                CopyRoom.Victim(use: victim.candidate.use, standing: victim.standing)
             }
         }
-        return state.withLock { state in
+        let cost = view.clock.now - start
+        state.withLock { state in
             if let found { state.victim = found.first }
-            return state.victim
+            state.nextSearch = cost > .milliseconds(100) ? start + cost * 10 : nil
         }
     }
 
@@ -166,11 +188,14 @@ extension ZoneEviction: EvictionAdvisor {
         return try await evicting(round, by: values) { eviction in
             // A neighbor that is slow to respond, or not measured yet, may have duplicates or room soon.
             let isUncertain = !possibleHolders.allSatisfy(queries.counts)
+            let refused = state.withLock { exchange(&$0.refused, with: []) }
             let movable = try await eviction.evict(downTo: round.target) { victim, blob in
                 let shared = keys.shared(blob.references)
                 let isPrivate = !shared.contains { $0.access == .public }
                 guard !isUncertain, !shared.isEmpty else { return isUncertain }
-                if hasPlace(for: blob.size, of: victim.value, by: values, isPrivate: isPrivate) {
+                if !refused.contains(blob.digest),
+                    hasPlace(for: blob.size, of: victim.value, by: values, isPrivate: isPrivate)
+                {
                     return true
                 }
                 if victim.value.tier == .inUse {
@@ -217,11 +242,14 @@ extension ZoneEviction: EvictionAdvisor {
             if done.current == nil { state.withLock { $0.pausedUntil = view.clock.now + Self.handoverPause } }
             try await eviction.dropDuplicates(urgent)
         }
-        let next = blobs.dropFirst(urgent.count)
+        let next = blobs.dropFirst(urgent.count).prefix(Self.aheadLimit)
         if !next.isEmpty, !state.withLock({ exchange(&$0.isHandingOverAhead, with: true) }) {
             Task {
-                _ = await take(next.flatMap(\.references))
-                state.withLock { $0.isHandingOverAhead = false }
+                let taker = await take(next.flatMap(\.references))
+                state.withLock { state in
+                    state.isHandingOverAhead = false
+                    if taker == nil { state.refused = Set(next.map(\.digest)) }
+                }
             }
         }
         return true

@@ -6,7 +6,8 @@ internal import Synchronization
 
 /// Makes a pull through one node count on its local neighbors (Sources/Cache/copies.md).
 final class ZoneUses: Sendable {
-    private typealias Table = ExpiringCache<UInt64, (use: ContentUse, at: ContinuousClock.Instant)>
+    /// The uses are on the clock of the store.
+    private typealias Table = ExpiringCache<UInt64, ContentUse>
 
     /// The most uses that are kept of one member.
     private static let memberLimit = 1 << 15
@@ -50,13 +51,15 @@ final class ZoneUses: Sendable {
     func apply(to digests: [Digest]) async {
         guard tables.withLock({ !$0.isEmpty }) else { return }
         let now = view.clock.now
+        let storeTime = view.store.now
         let items = digests.map(view.item(of:))
         var found: [Digest: ContentUse] = [:]
         tables.withLock { tables in
             for table in tables.values {
                 for (digest, item) in zip(digests, items) {
-                    guard let entry = table.value(for: item, now: now) else { continue }
-                    let use = entry.use.shifted(by: -Int64((now - entry.at) / .milliseconds(1)))
+                    guard let use = table.value(for: item, now: now)?.shifted(by: -storeTime) else {
+                        continue
+                    }
                     found[digest] = found[digest]?.merged(with: use) ?? use
                 }
             }
@@ -67,12 +70,13 @@ final class ZoneUses: Sendable {
 
     private func receive(_ uses: [ProfileRequest.Use], from node: NodeID) {
         let now = view.clock.now
+        let storeTime = view.store.now
         let members = Set(view.network.gossip.members.map(\.node))
         tables.withLock { tables in
             for gone in tables.keys.filter({ !members.contains($0) }) { tables[gone] = nil }
             for entry in uses {
                 tables[node, default: Table(limit: Self.memberLimit)]
-                    .set((entry.use, now), for: entry.item, until: now + Self.lifetime)
+                    .set(entry.use.shifted(by: storeTime), for: entry.item, until: now + Self.lifetime)
             }
         }
         view.noteUses()

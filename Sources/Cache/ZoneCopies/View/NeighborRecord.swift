@@ -57,11 +57,12 @@ struct NeighborRecord: Sendable {
         isEarlierRelease = declared == nil
     }
 
-    /// Replaces the declared room with the one in the result of an offer, which does not state what the member lacks.
+    /// Replaces the declared room with the one in the result of an offer, which has fewer fields.
     mutating func note(room: CopyRoom?, now: ContinuousClock.Instant) {
-        let lacking = declaration?.room?.lacking ?? 0
+        let earlier = declaration?.room
         declaration?.room = room
-        declaration?.room?.lacking = lacking
+        declaration?.room?.lacking = earlier?.lacking ?? 0
+        declaration?.room?.ranksByValue = earlier?.ranksByValue ?? false
         declaredAt = now
     }
 

@@ -11,6 +11,8 @@ package struct StoreDeclaration: Hashable, Sendable {
     package var isSteady: Bool
     /// Nil if the member accepts no copies.
     package var room: CopyRoom?
+    /// Whether the member has failed to reach an upstream.
+    package var hasOutage = false
 
     package init(capacity: Int64, isSteady: Bool, room: CopyRoom?) {
         (self.capacity, self.isSteady, self.room) = (capacity, isSteady, room)
@@ -26,21 +28,23 @@ package struct StoreDeclaration: Hashable, Sendable {
         }
         var room = CopyRoom(free: sizes[1], surplus: sizes[2], duplicate: sizes[3])
         if flags & 4 != 0 {
+            room.ranksByValue = true
             room.lacking = Int64(try reader.readNumber(limit: UInt64(Self.byteLimit)))
             room.victim = try CopyRoom.Victim(trailing: &reader)
         }
         self.init(capacity: sizes[0], isSteady: flags & 1 != 0, room: flags & 2 != 0 ? room : nil)
+        hasOutage = flags & 8 != 0
     }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
-        let isExtended = room.map { $0.victim != nil || $0.lacking > 0 } ?? false
-        writer.write(UInt8((isSteady ? 1 : 0) | (room == nil ? 0 : 2) | (isExtended ? 4 : 0)))
+        let flags = [isSteady, room != nil, room?.ranksByValue == true, hasOutage]
+        writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         let sizes: [Int64] = [capacity, room?.free ?? 0, room?.surplus ?? 0, room?.duplicate ?? 0]
         for size in sizes {
             writer.write(min(max(size, -Self.byteLimit), Self.byteLimit))
         }
-        if let room, isExtended {
+        if let room, room.ranksByValue {
             writer.writeNumber(UInt64(clamping: min(room.lacking, Self.byteLimit)))
             room.victim?.write(to: &writer)
         }

@@ -27,7 +27,8 @@ package final class ZoneView: Sendable {
         var lacking: Int64 = 0
         /// The store's size, within 2 %.
         var size: Int64 = 0
-        var wasCutOff = false
+        /// The last values of `hasOutage` and `isCutOff`.
+        var outages = [false, false]
         var survival: (@Sendable () async -> PeerReply)?
         var holdings: HoldingsSource?
         var uses: (@Sendable ([ProfileRequest.Use], NodeID) -> Void)?
@@ -149,13 +150,17 @@ package final class ZoneView: Sendable {
     /// Whether an only copy might not be replaced, because an upstream or a holder is out of reach.
     var isCutOff: Bool {
         let now = clock.now
-        if state.withLock({ $0.absent.values.contains { now - $0 < Self.absence } }) { return true }
-        return state.withLock { $0.hasOutage }?() ?? false
+        return hasOutage
+            || state.withLock { state in
+                state.absent.values.contains { now - $0 < Self.absence }
+                    || state.records.values.contains { !$0.isRemote && $0.declaration?.hasOutage == true }
+            }
     }
 
-    /// - Parameter isCutOff: whether a neighbor has reported an outage.
-    func values(isCutOff: Bool = false) -> ValueRule {
-        ValueRule(copies: rule.copies, isCutOff: isCutOff || self.isCutOff)
+    private var hasOutage: Bool { state.withLock { $0.hasOutage }?() ?? false }
+
+    func values() -> ValueRule {
+        ValueRule(copies: rule.copies, isCutOff: isCutOff, isClockFast: store.isClockFast)
     }
 
     /// Tells the observers that content has gained value.
@@ -296,7 +301,7 @@ package final class ZoneView: Sendable {
     /// a quarter is not declared.
     private func declare(isSteady: Bool) async {
         let size = try? await store.sizeLimit()
-        let isCutOff = isCutOff
+        let outages = [hasOutage, isCutOff]
         let hasChanged = state.withLock { state in
             var own = state.own
             own.isSteady = isSteady
@@ -310,7 +315,7 @@ package final class ZoneView: Sendable {
             if let size, hasGrown || size < state.size - state.size / 50 { state.size = size }
             let isAwaited = state.records.values.contains { $0.declaration?.room?.lacking ?? 0 > 0 }
             // An outage changes the next victim.
-            let hasOtherValues = exchange(&state.wasCutOff, with: isCutOff) != isCutOff
+            let hasOtherValues = exchange(&state.outages, with: outages) != outages
             guard own != state.own || hasGrown && isAwaited || hasOtherValues else { return false }
             (state.own, state.version) = (own, state.version + 1)
             return true
@@ -330,7 +335,11 @@ package final class ZoneView: Sendable {
                 !$0.value.isEmpty
             }
             state.absent = state.absent.filter { !live.contains($0.key) && now - $0.value < Self.absence }
-            for (node, record) in state.records where !live.contains(node) && record.declaration != nil {
+            for (node, record) in state.records where !live.contains(node) {
+                // Laptops and runners come and go all the time, and would keep the zone waiting.
+                guard let declared = record.declaration, declared.isSteady || !state.own.isSteady else {
+                    continue
+                }
                 state.absent[node] = state.absent[node] ?? now
             }
             state.records = state.records.filter { live.contains($0.key) || $0.value.isBusy }
@@ -393,7 +402,9 @@ package final class ZoneView: Sendable {
         var room = await state.withLock { $0.rule.copies > 1 ? $0.room : nil }?()
         room?.lacking = lacking
         let own = own
-        return StoreDeclaration(capacity: own.capacity, isSteady: own.isSteady, room: room)
+        var declaration = StoreDeclaration(capacity: own.capacity, isSteady: own.isSteady, room: room)
+        declaration.hasOutage = hasOutage
+        return declaration
     }
 
     private func answer(_ bytes: [UInt8], from peer: PeerIdentity) async -> PeerReply {
