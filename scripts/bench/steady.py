@@ -79,12 +79,16 @@ class Site:
     def written(self) -> int:
         return sum(node.io_counter("write_bytes") for node in self.nodes)
 
-    def copied(self) -> int:
+    def total(self, metric: str) -> int:
         pages = b"".join(client.get(node.port, "/metrics")[2] for node in self.nodes).decode()
-        counts = re.findall(r"^edgenode_copies_received_bytes_total (\d+)$", pages, re.MULTILINE)
+        counts = re.findall(rf"^edgenode_{metric} (\d+)$", pages, re.MULTILINE)
         if len(counts) != len(self.nodes):
-            raise Failed("a node does not count its copies")
+            raise Failed(f"a node lacks the metric edgenode_{metric}")
         return sum(map(int, counts))
+
+    def stored(self) -> int:
+        """Returns the bytes of content that have entered the stores."""
+        return self.total("evicted_bytes_total") + sum(sum(self.files(node).values()) for node in self.nodes)
 
     @staticmethod
     def files(node: Node) -> dict[str, int]:
@@ -94,10 +98,10 @@ class Site:
         """The figures cover the second half of the days, in which the stores are full."""
         rng, half = random.Random(SEED), len(days) // 2
         last_use: dict[str, int] = {}
-        sent = written = 0
+        sent = written = content = 0
         for number, day in enumerate(days):
             if number == half:
-                sent, written = self.origin.sent, self.written()
+                sent, written, content = self.origin.sent, self.written(), self.stored()
             self.origin.files = {path: body for unit in day for path, body in files_of(unit).items()}
             last_use |= {Blob.of(body).digest: number for body in self.origin.files.values()}
             for position, unit in enumerate(day):
@@ -106,7 +110,7 @@ class Site:
                     raise Failed(f"on day {number}, {unit.name} was not served: {self.failure}")
             time.sleep(NIGHT_SECONDS)
         time.sleep(settling)
-        copied = self.copied()
+        copied = self.total("copies_received_bytes_total")
         time.sleep(settling / 2)
         os.sync()
         sent, written = self.origin.sent - sent, self.written() - written
@@ -115,8 +119,9 @@ class Site:
         return {
             "WAN bytes": sent / sum(ideal[half:]),
             "disk writes": written / sent,
+            "content written": (self.stored() - content) / sent,
             "stale space": sum(size for digest, size in stored if len(days) - last_use[digest] > STALE_DAYS) / sum(size for _, size in stored),
-            "LAN bytes afterwards": (self.copied() - copied) / 1e6,
+            "LAN bytes afterwards": (self.total("copies_received_bytes_total") - copied) / 1e6,
             "survival": self.survival(list(dict.fromkeys(days[-1]))),
         }
 

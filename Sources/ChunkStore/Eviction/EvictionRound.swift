@@ -50,20 +50,22 @@ package final class EvictionRound: Sendable {
         try await evictor.evictable(keys, pins: try await currentPins()).filter { !evictor.isBusy($0.digest) }
     }
 
-    /// Evicts a blob, unless it has been pinned or opened in the meantime.
-    /// - Parameter isLastCopy: whether to deduplicate it instead, if that is worthwhile.
-    package func drop(_ blob: EvictableBlob, isLastCopy: Bool = false) async throws -> Bool {
-        guard let row = try await evictor.index.readers.read({ try $0.blob(blob.digest) }),
-            let candidate = candidates([row.id]).first, !evictor.isBusy(row.digest)
+    /// Deduplicates a blob that is about to be evicted, if that is worthwhile.
+    /// - Returns: whether it has done so.
+    package func deduplicate(_ blob: EvictableBlob) async throws -> Bool {
+        guard let candidate = candidates([blob.key]).first, !candidate.isSmall, !evictor.isBusy(blob.digest),
+            let row = try await evictor.index.readers.read({ try $0.blob(blob.digest) }),
+            row.location == .file
         else { return false }
-        if isLastCopy, row.location == .file,
-            try await evictor.deduplicateInstead(row, candidate, isPaced: isPaced)
-        {
-            return false
-        }
-        guard !evictor.isBusy(row.digest), try await evictor.drop(row, pins: try await currentPins()) else {
-            return false
-        }
+        return try await evictor.deduplicateInstead(row, candidate, isPaced: isPaced)
+    }
+
+    /// Evicts a blob, unless it has been pinned or opened in the meantime.
+    package func drop(_ blob: EvictableBlob) async throws -> Bool {
+        guard let row = try await evictor.index.readers.read({ try $0.blob(blob.digest) }),
+            let candidate = candidates([row.id]).first, !evictor.isBusy(row.digest),
+            try await evictor.drop(row, pins: try await currentPins())
+        else { return false }
         evictor.state.withLock { $0.policy.remove(row.id) }
         evictor.uses.noteEvicted(row.digest, use: candidate.use)
         dropped.add(1, ordering: .relaxed)

@@ -28,6 +28,7 @@ struct ValueEviction {
     private static let attempts = 3
     /// The number of neighbors that are asked about blobs which their inventories do not list.
     private static let searchLimit = 16
+    private static let dropsAtOnce = 32
 
     let round: EvictionRound
     let values: ValueRule
@@ -170,13 +171,15 @@ struct ValueEviction {
                     return false
                 }
                 skipped.formUnion(victims.map(\.victim.key))
+                var due: [(blob: EvictableBlob, standing: CopyStanding)] = []
                 for (victim, blob) in last {
-                    guard let blob else {
+                    if let blob {
+                        if try await !round.deduplicate(blob) { due.append((blob, .only)) }
+                    } else {
                         try await round.dropPartial(victim.key)
-                        continue
                     }
-                    try await drop(blob, as: .only)
                 }
+                try await drop(due)
             }
         }
     }
@@ -224,6 +227,7 @@ struct ValueEviction {
         queries.marks.withLock { for item in items { $0.mark(item) } }
         defer { queries.marks.withLock { for item in items { $0.clear(item) } } }
         let promised = await promises(for: due)
+        var leaving: [(blob: EvictableBlob, standing: CopyStanding)] = []
         for (victim, item) in zip(due, items) {
             let key = victim.blob.key
             duplicates[key] = nil
@@ -231,17 +235,25 @@ struct ValueEviction {
                 queries.marks.withLock({ $0.commit(item) })
             else { continue }
             skipped.insert(key)
-            try await drop(victim.blob, as: victim.standing)
+            leaving.append((victim.blob, victim.standing))
         }
+        try await drop(leaving)
     }
 
-    private mutating func drop(_ blob: EvictableBlob, as standing: CopyStanding) async throws {
-        let use = round.candidates([blob.key]).first?.use
-        guard try await round.drop(blob, isLastCopy: standing == .only), let use else { return }
-        dropped.append(blob.key)
-        view.logger.debug(
-            "evicted \(blob.digest): \(blob.size) bytes, \(standing) copy, last used \((round.now - use.last) / 1000) s ago"
-        )
+    /// Drops several blobs at once, so that they share a commit.
+    private mutating func drop(_ victims: [(blob: EvictableBlob, standing: CopyStanding)]) async throws {
+        let round = round
+        let logger = view.logger
+        let keys = try await victims.concurrentMap(atOnce: Self.dropsAtOnce) { blob, standing -> Int64? in
+            guard let use = round.candidates([blob.key]).first?.use, try await round.drop(blob) else {
+                return nil
+            }
+            logger.debug(
+                "evicted \(blob.digest): \(blob.size) bytes, \(standing) copy, last used \((round.now - use.last) / 1000) s ago"
+            )
+            return blob.key
+        }
+        dropped += keys.compactMap(\.self)
     }
 
     /// Returns the keys of the blobs that one of their holders promises to keep.
