@@ -3,7 +3,7 @@
 #
 #   bench.sh [--quick|--long] [SECTION...]      hot-small hot-large cold clients rush far ingest hosted-push cluster dedup gossip scale
 #                                        updates update-kinds update-links fleet enrollment security bucket kubernetes journey link zone
-#                                        lan aged peers, or one of its cases as peers/CASE
+#                                        lan aged steady peers, or one of its cases as peers/CASE
 #
 # Installs the programs to compare with from Debian; what cannot be had is left out of the comparison. Sections that
 # make networks of their own need root. EDGENODE and GOSSIPTRACE name other binaries than those of

@@ -133,8 +133,9 @@ class Limits(FullZone):
         for item in items:
             self.store(nodes[0], item)
         wait_until(lambda: all(map(self.shortage, nodes)), "both nodes warn")
-        time.sleep(20)
-        space = int(re.search(r"by (\d+) MiB", self.shortage(nodes[0])["remedy"])[1])
+        lacking = sum(2 - len(self.holders(nodes, item)) for item in items)
+        pattern = rf"in use: (?:{lacking}|{lacking + 1}) MiB have fewer.*?by (\d+) MiB"
+        space = int(wait_until(lambda: re.search(pattern, nodes[0].command("status", check=False).stdout, re.DOTALL), "all are counted")[1])
         self.assertLess(space, 20)
         for node in nodes:
             node.stop()

@@ -24,14 +24,25 @@ struct ActiveUpstreams: Sendable {
     let checks: @Sendable () -> [NodeStatus.Check]
     let metrics: UpstreamMetricsFamily
     let recentFailures = RecentFailures()
+    /// A failed upstream may never be asked again.
+    let lastHoursFailures = RecentFailures(lifetime: .seconds(3600))
+
+    /// Whether evicted content might be impossible to fetch again, because an upstream's last request has failed.
+    var mayLoseContent: Bool {
+        let health = pool.health
+        // An upstream that has never answered, while others have, is blocked here and has supplied nothing.
+        let answered = health.filter { $0.lastAnswer != nil }
+        let failing = (answered.isEmpty ? health : answered).filter { health in
+            lastHoursFailures.update(
+                count: metrics[health.upstream].errors.total, of: health.upstream, at: .now)
+                && (health.state != .up || health.lastFailure != nil)
+        }
+        return !failing.isEmpty
+    }
 
     /// Returns whether the link to a parent is down now, or connections to an upstream have just failed.
-    /// - Parameters:
-    ///   - parentOutages: as for `states`.
-    ///   - memory: how long a failure counts while the upstream is not contacted again.
-    func hasOutage(
-        parentOutages: [String: String?], cluster: ClusterRuntime?, memory: Duration = RecentFailures.lifetime
-    ) -> Bool {
+    /// - Parameter parentOutages: as for `states`.
+    func hasOutage(parentOutages: [String: String?], cluster: ClusterRuntime?) -> Bool {
         let all = ofModules + ofRegistries + parents
         let failing = pool.health.filter { health in
             let errors = metrics[health.upstream].errors
@@ -40,8 +51,7 @@ struct ActiveUpstreams: Sendable {
             if all.contains(where: { $0.name == health.upstream && pool.refusesConnections($0) }) {
                 count += 1 + errors.value(.refused)
             }
-            return recentFailures.update(count: count, of: health.upstream, at: .now, lifetime: memory)
-                && health.state != .up
+            return recentFailures.update(count: count, of: health.upstream, at: .now) && health.state != .up
         }
         if case .unreachable? = siteNodes?.selection.value.status { return true }
         let lacksParent = parents.contains { parent in

@@ -304,8 +304,8 @@ final class NodeComponents: Sendable {
         await shareLogins(in: cluster, logger: logger)
         let parts = ZoneComponents(configuration, cluster: cluster, over: persistent, pins: fleet.pins) {
             [weak self] in
-            self?.serving.withLock { $0.upstreams }.hasOutage(
-                parentOutages: [:], cluster: cluster, memory: ZoneComponents.outageMemory) ?? false
+            guard let upstreams = self?.serving.withLock({ $0.upstreams }) else { return false }
+            return upstreams.mayLoseContent || upstreams.hasOutage(parentOutages: [:], cluster: cluster)
         } intake: { [weak self] in
             self?.serving.withLock { LocalCopyIntake(images: $0.registry.responder, modules: $0.modules) }
         }

@@ -9,13 +9,14 @@ final class RecentFailures: Sendable {
         var lastIncrease: ContinuousClock.Instant?
     }
 
+    private let lifetime: Duration
     private let upstreams = Mutex<[String: Failures]>([:])
+
+    init(lifetime: Duration = RecentFailures.lifetime) { self.lifetime = lifetime }
 
     /// Records an upstream's number of failures.
     /// - Returns: whether that number has grown within `lifetime`.
-    func update(
-        count: Int, of upstream: String, at now: ContinuousClock.Instant, lifetime: Duration = lifetime
-    ) -> Bool {
+    func update(count: Int, of upstream: String, at now: ContinuousClock.Instant) -> Bool {
         upstreams.withLock { upstreams in
             var failures = upstreams[upstream] ?? Failures()
             if count > failures.count { failures.lastIncrease = now }

@@ -16,9 +16,6 @@ import ZoneCopies
 /// The components that make the stores of a zone one cache (Sources/Cache/copies.md). They last for the node's
 /// whole run.
 struct ZoneComponents: Sendable {
-    /// How long a failed upstream counts as unreachable without a further request. It may never be asked again.
-    static let outageMemory = Duration.seconds(3600)
-
     private let view: ZoneView
     private let eviction: ZoneEviction
     private let copier: ZoneCopier
