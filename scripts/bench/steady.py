@@ -37,13 +37,15 @@ SETTLING_SECONDS, STALE_DAYS = 60, 14
 
 def measure(bench: Any) -> Result:
     result = Result()
+    ratios, sizes = result.table("ratio", "ratio"), result.table("MB", "MB")
+    tables = {"LAN bytes afterwards": sizes, "survival": result.table("share, more is better", "share", "more")}
     with private_network():
         for name, (capacities, is_spread) in CASES.items():
             bench.say(name)
             site = Site(Path(bench.folder, re.sub(r"\W", "-", name)), capacities)
             days = trace(SEED, site.room, bench.choose(3, 1.2))
             for quantity, value in site.run(days, is_spread, bench.choose(SETTLING_SECONDS, 25)).items():
-                result.table(quantity, "MB" if "LAN" in quantity else "ratio").add(name, OURS, [value])
+                tables.get(quantity, ratios).add(f"{quantity}: {name}", OURS, [value])
     return result
 
 

@@ -150,7 +150,8 @@ struct ShortageTests {
         try await waitUntil { starts.load(ordering: .relaxed) == 1 }
         let victim = try #require(
             try await store.index.readers.read { try $0.blob(Digest(of: Self.layers[1])) })
-        #expect(try await evictor.deduplicateInstead(victim, isPaced: false))
+        let candidate = EvictionCandidate(key: victim.id, size: victim.size, use: ContentUse(last: 0))
+        #expect(try await evictor.deduplicateInstead(victim, candidate, isPaced: false))
         await store.close()
         try await indexing
         let count = starts.load(ordering: .relaxed)

@@ -28,7 +28,7 @@ import Testing
         let contents = (1...3).map { randomBytes(90_000, seed: $0) }
         let layers = contents.map { Digest(of: $0) }
         store.setPinReach { _ in Set(layers) }
-        var name = Reference.sample("oci/r/a:1", layers[0])
+        var name = try Reference.sample("oci/r/a:1", layers[0])
         name.contentType = "application/vnd.oci.image.manifest.v1+json"
         let manifest = try await store.put(Array("manifest".utf8), references: [name])
         for (bytes, digest) in zip(contents, layers) { try await store.publish(bytes, ["oci/r/a@\(digest)"]) }

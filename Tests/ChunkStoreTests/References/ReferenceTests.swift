@@ -92,7 +92,7 @@ import Testing
         let references: [Reference] = try (0..<count).map { try .sample("n\($0)", Digest(of: [1])) }
         let digest = try await store.put([1], references: references)
 
-        var accesses = HotCache.Accesses(blobs: [digest: (1, 1)])
+        var accesses = HotCache.Accesses(blobs: [digest: HotCache.Touch()])
         for reference in references { accesses.references[reference.name] = 1 }
         #expect(accesses.batches().map(\.count) == [1024, 1024, 8])
 
