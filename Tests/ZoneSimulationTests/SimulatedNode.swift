@@ -41,6 +41,8 @@ final class SimulatedNode {
     var listed: Set<UInt64> = []
     /// The next victim, until something changes.
     var declared: CopyRoom.Victim?
+    /// The pulls through this node, which a member gets when it returns.
+    var pulls: [UInt64: ContentUse] = [:]
     private(set) var uses: [UInt64: ContentUse] = [:]
 
     private(set) var clockError: Int64 = 0

@@ -48,7 +48,10 @@ extension SimulatedZone {
                 entry = node.ledger.note(outcome, of: key, for: reason, now: now)
                 if outcome.counts { missing -= 1 }
             }
-            if let entry, entry.isRepeated { node.scans.request(at: entry.retry) }
+            // A node scans again as long as content in use lacks room.
+            if let entry, entry.isRepeated || entry.outcome == .noRoom && value.tier == .inUse {
+                node.scans.request(at: entry.retry)
+            }
         }
     }
 
@@ -69,6 +72,12 @@ extension SimulatedZone {
                 node.marks.mark(victim.image)
                 let isPromised = askHolders(of: victim.image, from: node)
                 try finishEviction(of: victim.image, at: node, isPromised: isPromised)
+            } else if victim.value.tier == .inUse,
+                neighbors(of: node).contains(where: {
+                    room(at: $0).sparesContentInUse(taking: size(of: victim.image), by: values())
+                })
+            {
+                return .noRoom
             } else {
                 try giveUp(victim.image, at: node, forSpare: reason != .urgent)
             }

@@ -84,7 +84,9 @@ extension SimulatedZone {
         }
         guard node.images.allSatisfy({ wasPulled($0, within: 2 * Self.day) }) else { throw .lastCopyEvicted }
         // A roomy zone gives content up only while a node is cut off from that room.
-        guard isCrowded || neighbors(of: node).count < nodes.count - 1 else { throw .contentMissing }
+        guard isCrowded || neighbors(of: node).count < nodes.count - 1 else {
+            throw missing(image, "was given up")
+        }
         givenUp.insert(image)
     }
 }

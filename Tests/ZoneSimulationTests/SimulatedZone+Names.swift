@@ -119,12 +119,14 @@ extension SimulatedZone {
             counts.imagesChecked += 1
             let others = nodes.filter { !$0.images.contains(image) }
             guard nodes.count - others.count < 2 else { continue }
-            guard isCrowded else { throw .contentMissing }
+            guard isCrowded else { throw missing(image, "lacks a copy") }
             // The loss of a machine takes content with it that had no room for a second copy.
             if others.count == nodes.count { continue }
             for node in others {
                 let inUse = node.images.filter { wasPulled($0, within: 2 * Self.day) }.map(size(of:))
-                guard inUse.reduce(size(of: image), +) > node.lowWatermark else { throw .contentMissing }
+                guard inUse.reduce(size(of: image), +) > node.lowWatermark else {
+                    throw missing(image, "lacks a copy")
+                }
             }
         }
     }

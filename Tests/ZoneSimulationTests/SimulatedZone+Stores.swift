@@ -33,6 +33,7 @@ extension SimulatedZone {
             member.note(use, of: image)
             member.scans.noteChange(now: now)
         }
+        node.pulls[image] = use
         lastPulls[image] = time
     }
 
@@ -78,6 +79,18 @@ extension SimulatedZone {
             return Victim(image: image, standing: standing, value: value(of: image, at: node, as: standing))
         }
         return defect == .evictionIgnoresValue ? victims.reversed() : victims.sorted { $0.value < $1.value }
+    }
+
+    /// Records the state of the stores for the message of a failed test.
+    func missing(_ image: UInt64, _ event: String) -> Violation {
+        let stores = nodes.map { node in
+            let inUse = node.images.filter { wasPulled($0, within: Self.day) }.map(size(of:)).reduce(0, +)
+            let mark = node.images.contains(image) ? ", holder" : ""
+            return "\(node.used) of \(node.lowWatermark), \(inUse) in use\(mark)"
+        }
+        details =
+            "image \(image) of size \(size(of: image)) \(event), cut off: \(isCutOff), stores: \(stores)"
+        return .contentMissing
     }
 
     func room(at node: SimulatedNode) -> CopyRoom {

@@ -58,6 +58,7 @@ final class SimulatedZone {
     var nodes: [SimulatedNode] = []
     var time: Int64 = 0
     var counts = Counts()
+    var details = ""
     var sizes: [UInt64: Int64] = [:]
     /// The last image that a client got from the upstream for each tag.
     var pulled: [Int: UInt64] = [:]
@@ -184,7 +185,11 @@ final class SimulatedZone {
             node.declared = nil
             let (old, new) = (before[key(node)] ?? [], view(node))
             if !old.isSubset(of: new) { node.scans.noteMembers(delay: ScanSchedule.grace, now: now) }
-            if !new.isSubset(of: old) { node.scans.noteMembers(delay: ScanSchedule.settling, now: now) }
+            guard !new.isSubset(of: old) else { continue }
+            node.scans.noteMembers(delay: ScanSchedule.settling, now: now)
+            for neighbor in neighbors(of: node) where !old.contains(key(neighbor)) {
+                for (image, use) in neighbor.pulls { node.note(use, of: image) }
+            }
         }
     }
 

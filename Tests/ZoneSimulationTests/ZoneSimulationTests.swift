@@ -11,7 +11,7 @@ import Testing
         var runs: [SimulatedZone.Counts] = []
         for seed in 1...Self.seedCount {
             let zone = SimulatedZone(seed: seed)
-            #expect(throws: Never.self, "seed \(seed), \(zone.nodes.count) nodes") { try zone.run() }
+            do { try zone.run() } catch { Issue.record("seed \(seed): \(error); \(zone.details)") }
             runs.append(zone.counts)
         }
         func total(_ count: (SimulatedZone.Counts) -> Int) -> Int { runs.map(count).reduce(0, +) }

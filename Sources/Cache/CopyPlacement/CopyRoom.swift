@@ -39,6 +39,11 @@ package struct CopyRoom: Hashable, Sendable {
         victim.map { rule.value(of: $0.use, as: $0.standing, at: 0) }
     }
 
+    /// Returns whether the store may have room for an item without giving up content in use.
+    package func sparesContentInUse(taking size: Int64, by rule: ValueRule) -> Bool {
+        size <= free || floor(by: rule)?.tier == .earlier
+    }
+
     /// Returns whether it is worth offering a copy. The store itself decides.
     /// - Parameter isNew: whether the item has just entered the zone, or is about to leave it.
     package func mayTake(_ size: Int64, of value: CopyValue, by rule: ValueRule, isNew: Bool) -> Bool {

@@ -33,7 +33,8 @@ package struct CopyRule: Hashable, Sendable {
     package func missingCopies(besideHolders holders: Int) -> Int { max(copies - 1 - holders, 0) }
 
     /// Returns the members to which an item is offered, in order, until enough of them have taken it: steady members
-    /// first, then those with free space, then those that would lose the least.
+    /// first, then those with free space, then those that would lose the least. Those that would lose content in
+    /// use come last.
     /// - Parameters:
     ///   - group: the same for the items that belong together.
     ///   - candidates: the local members that accept copies, may read the item and lack it.
@@ -47,7 +48,7 @@ package struct CopyRule: Hashable, Sendable {
             let steadiness = candidate.profile.isSteady ? 0 : 1
             guard size > candidate.room.free else { return (steadiness, -1, 0) }
             guard let floor = candidate.room.floor(by: rule) else { return (steadiness, 0, 0) }
-            return (steadiness, Int(floor.tier.rawValue), Int(floor.level.rounded(.down)))
+            return (steadiness + (floor.tier == .inUse ? 2 : 0), 0, Int(floor.level.rounded(.down)))
         }
         // A full store has a little free space after each eviction. Old content would only be its next victim.
         func wouldEvictNext(_ candidate: Candidate) -> Bool {

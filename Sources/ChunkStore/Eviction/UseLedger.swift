@@ -27,6 +27,8 @@ final class UseLedger: Sendable {
 
     /// The requests for a part within this time after its image's pull belong to that pull.
     private static let pullDuration: Int64 = 3_600_000
+    /// A client requests a manifest up to this often. More requests in one burst come from further clients.
+    private static let requestsPerPull: Int64 = 3
     private static let writeInterval: Int64 = 600_000
     private static let pendingLimit = 1 << 14
     /// Bounds the manifests that one update reads, because writers may wait for it.
@@ -186,7 +188,8 @@ final class UseLedger: Sendable {
         let known = try recorded(row, in: connection) ?? BlobUse(use: ContentUse(last: row.created))
         if known.isPart, touch.used - known.use.last < Self.pullDuration { return nil }
         let isContinued = touch.first - known.use.last < ContentUse.pullGap
-        let pulls = touch.hits == 0 ? 0 : max(0, touch.pulls - (isContinued ? 1 : 0))
+        let pulls =
+            touch.hits == 0 ? 0 : max(touch.hits / Self.requestsPerPull, touch.pulls - (isContinued ? 1 : 0))
         let use = known.use.adding(Double(pulls), at: touch.used)
         state.withLock { state in
             Self.set(BlobUse(use: use), of: digest, in: &state)

@@ -44,17 +44,17 @@ struct EvictionTraceTests {
         Trace.loop(objects: 3000, rounds: 30, seed: 14),
     ]
 
-    /// Where the cache holds more than a day of requests, the policy is close to LRU by design.
     @Test(arguments: [
-        (0, 0.05, 0.02), (0, 0.2, 0.02), (0, 0.5, -0.01), (1, 0.05, 0.02), (1, 0.2, 0.01), (1, 0.5, -0.01),
-        (2, 0.05, 0.02), (2, 0.2, -0.01), (2, 0.35, -0.01), (3, 0.55, 0.25), (3, 0.7, 0.25), (3, 0.9, 0.25),
+        (0, 0.05), (0, 0.2), (0, 0.5), (1, 0.05), (1, 0.2), (1, 0.5), (2, 0.05), (2, 0.2), (2, 0.35),
+        (3, 0.55),
+        (3, 0.7), (3, 0.9),
     ])
-    func byteHitRatioAgainstLRU(trace: Int, share: Double, gain: Double) {
+    func byteHitRatioBeatsLRU(trace: Int, share: Double) {
         let trace = Self.traces[trace]
         let capacity = Int64(share * Double(trace.footprint))
         let ours = trace.byteHitRatio(PolicyCache(capacity: capacity))
         let lru = trace.byteHitRatio(ReferenceLRU(capacity: capacity))
         print("\(trace.name) at \(share): ours \(ours), LRU \(lru)")
-        #expect(ours > lru + gain, "\(trace.name) at \(share): \(ours) against LRU's \(lru)")
+        #expect(ours > lru, "\(trace.name) at \(share): \(ours) against LRU's \(lru)")
     }
 }

@@ -28,7 +28,8 @@ struct EvictorTests {
         let cached = try await store.object(open)
         let read = try await store.publish(randomBytes(90_000, seed: 3), ["go/read@v1.zip"])
         for _ in 0..<3 { _ = try await store.bytes(read) }
-        let small = try await store.put(Array("module m".utf8), references: [.sample("go/m@v1.mod", pinned)])
+        let small = try await store.put(
+            Array("module m".utf8), references: [.sample("go/read@v1.mod", pinned)])
         for seed in 10..<40 {
             try await store.publish(randomBytes(90_000, seed: UInt64(seed)), ["go/x@v\(seed).zip"])
             #expect(store.usedBytes <= 1_000_000)

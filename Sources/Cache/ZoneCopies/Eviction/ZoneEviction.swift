@@ -137,6 +137,7 @@ package final class ZoneEviction: Sendable {
                             guard victims.reduce(0, { $0 + $1.victim.candidate.size }) >= excess else {
                                 continue
                             }
+                            if victims.contains(where: { mayMove($0.victim, by: values) }) { continue }
                             try await eviction.evict(downTo: target - demand.bytes, below: demand.value)
                         }
                         fitting[index] = try await round.used() + demand.bytes <= target
@@ -150,6 +151,15 @@ package final class ZoneEviction: Sendable {
             view.logger.warning("failed to make room for a copy: \(error)")
             return refused
         }
+    }
+
+    /// Returns whether a victim is the only copy of content in use, and a neighbor has room to keep it.
+    private func mayMove(_ victim: ValueEviction.Victim, by values: ValueRule) -> Bool {
+        victim.standing == .only && victim.value.tier == .inUse && !victim.candidate.isSmall
+            && view.neighbors.contains {
+                queries.counts($0)
+                    && $0.room?.sparesContentInUse(taking: victim.candidate.size, by: values) == true
+            }
     }
 
     private func eviction(_ round: EvictionRound, by values: ValueRule, census: BlobRanking.Census)
