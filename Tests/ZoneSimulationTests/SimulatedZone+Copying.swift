@@ -60,31 +60,35 @@ extension SimulatedZone {
     ) throws(Violation) -> CopyOutcome {
         guard !node.images.contains(image) else { return .held }
         let usage = node.lowWatermark - size(of: image)
-        let victims =
-            node.used <= usage
-            ? []
-            : victims(at: node).filter { victim in
-                value.displaces(victim.value) && (victim.standing != .only || defect != .rarityOutranksUse)
+        while node.used > usage {
+            var excess = node.used - usage
+            let victims = victims(at: node).filter { victim in
+                guard excess > 0, value.displaces(victim.value),
+                    victim.standing != .only || defect != .rarityOutranksUse
+                else { return false }
+                excess -= size(of: victim.image)
+                return true
             }
-        guard node.used - victims.reduce(0, { $0 + size(of: $1.image) }) <= usage else { return .noRoom }
-        for victim in victims where node.used > usage {
-            if victim.standing != .only {
+            guard excess <= 0, let victim = victims.first,
+                !victims.contains(where: { mayMove($0, from: node) })
+            else { return .noRoom }
+            if victim.standing == .only {
+                try giveUp(victim.image, at: node, forSpare: reason != .urgent)
+            } else {
                 node.marks.mark(victim.image)
                 let isPromised = askHolders(of: victim.image, from: node)
                 try finishEviction(of: victim.image, at: node, isPromised: isPromised)
-            } else if victim.value.tier == .inUse,
-                neighbors(of: node).contains(where: {
-                    room(at: $0).sparesContentInUse(taking: size(of: victim.image), by: values())
-                })
-            {
-                return .noRoom
-            } else {
-                try giveUp(victim.image, at: node, forSpare: reason != .urgent)
             }
         }
-        guard node.used <= usage else { return .noRoom }
         store(image, at: node)
         counts.copies += 1
         return .stored
+    }
+
+    private func mayMove(_ victim: Victim, from node: SimulatedNode) -> Bool {
+        victim.standing == .only && victim.value.tier == .inUse
+            && neighbors(of: node).contains {
+                room(at: $0).sparesContentInUse(taking: size(of: victim.image), by: values())
+            }
     }
 }

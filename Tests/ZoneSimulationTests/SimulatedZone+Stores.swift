@@ -85,7 +85,8 @@ extension SimulatedZone {
     func missing(_ image: UInt64, _ event: String) -> Violation {
         let stores = nodes.map { node in
             let inUse = node.images.filter { wasPulled($0, within: Self.day) }.map(size(of:)).reduce(0, +)
-            let mark = node.images.contains(image) ? ", holder" : ""
+            let mark =
+                node.images.contains(image) ? ", holder, age \(time - node.use(of: image).last) ms" : ""
             return "\(node.used) of \(node.lowWatermark), \(inUse) in use\(mark)"
         }
         details =

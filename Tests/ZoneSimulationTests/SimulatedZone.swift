@@ -239,11 +239,16 @@ final class SimulatedZone {
         }
     }
 
-    /// Runs until no node has anything to do.
+    /// Runs until no node has anything to copy.
     private func settle() throws(Violation) {
         let limit = counts.copies + 4 * sizes.count
-        for _ in 0..<150 {
+        var lastCopy = time
+        for _ in 0..<1000 {
+            let copies = counts.copies
             try step(seconds: 1)
+            if counts.copies > copies { lastCopy = time }
+            // In a zone that is too small, refused offers are repeated every hour.
+            if time - lastCopy > 2 * 3_600_000 { return }
             guard counts.copies <= limit else { break }
             guard nodes.allSatisfy(\.fresh.isEmpty) else { continue }
             guard let next = nodes.compactMap(\.scans.next).min() else { return }
