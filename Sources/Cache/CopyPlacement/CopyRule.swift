@@ -50,10 +50,10 @@ package struct CopyRule: Hashable, Sendable {
             guard let floor = candidate.room.floor(by: rule) else { return (steadiness, 0, 0) }
             return (steadiness + (floor.tier == .inUse ? 2 : 0), 0, Int(floor.level.rounded(.down)))
         }
-        // A full store has a little free space after each eviction. Old content would only be its next victim.
+        // A full store has a little free space after each eviction. Old content would soon be its victim.
         func wouldEvictNext(_ candidate: Candidate) -> Bool {
             guard value.tier == .earlier, let floor = candidate.room.floor(by: rule) else { return false }
-            return value < floor && candidate.room.free - size < candidate.profile.capacity / 10
+            return !value.displaces(floor) && candidate.room.free - size < candidate.profile.capacity / 10
         }
         return candidates.filter {
             size <= $0.profile.capacity && $0.room.mayTake(size, of: value, by: rule, isNew: isNew)

@@ -152,7 +152,7 @@ struct CopySender: Sendable {
                 guard !placement.holders.contains(neighbor.member.node),
                     reference.access == .public || neighbor.member.roles.contains(.private)
                 else { return false }
-                let key = key(reference, neighbor)
+                let key = key(placement.item, neighbor)
                 guard
                     let entry = context.ledger.withLock({
                         $0.standingOutcome(of: key, for: reason, now: context.clock.now)
@@ -194,11 +194,12 @@ struct CopySender: Sendable {
         return Digest(of: stem.utf8).bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 
-    /// The ledger's key. A restart or new roles may change the neighbor's answer.
-    private func key(_ reference: Reference, _ neighbor: Neighbor) -> Int {
+    /// The ledger's key. A restart, new roles or a new use may change the neighbor's answer.
+    private func key(_ item: CopyOffer.Item, _ neighbor: Neighbor) -> Int {
         var hasher = Hasher()
-        hasher.combine(reference.name)
-        hasher.combine(reference.digest)
+        hasher.combine(item.reference.name)
+        hasher.combine(item.reference.digest)
+        hasher.combine(ValueRule.isInUse(item.knownUse, at: 0))
         hasher.combine(neighbor.member.node)
         hasher.combine(neighbor.member.incarnation)
         hasher.combine(neighbor.member.roles)
@@ -236,7 +237,7 @@ struct CopySender: Sendable {
                 for (index, outcome) in zip(indices, outcomes) {
                     placements[index].note(outcome, from: neighbor)
                     if outcome.counts { remainder.taker = neighbor.member.node }
-                    let key = key(items[index].reference, neighbor)
+                    let key = key(items[index], neighbor)
                     remainder.note(
                         context.ledger.withLock {
                             $0.note(outcome, of: key, for: reason, now: context.clock.now)

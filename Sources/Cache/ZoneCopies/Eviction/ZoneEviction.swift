@@ -228,7 +228,7 @@ extension ZoneEviction: EvictionAdvisor {
     }
 
     /// Has only copies copied to neighbors. It waits for those that must go to reach a usage of `needed`, and evicts
-    /// them. The others are copied in the background, and are duplicates in the next round.
+    /// them. The others are copied and evicted in the background.
     /// - Returns: false if the neighbors have responded and taken nothing.
     private func handOver(_ blobs: [EvictableBlob], _ eviction: inout ValueEviction, needing needed: Int64)
         async throws -> Bool
@@ -256,6 +256,7 @@ extension ZoneEviction: EvictionAdvisor {
         if !next.isEmpty, !state.withLock({ exchange(&$0.isHandingOverAhead, with: true) }) {
             Task {
                 let taker = await take(next.flatMap(\.references))
+                if taker != nil { await dropHandedOver(Array(next)) }
                 state.withLock { state in
                     state.isHandingOverAhead = false
                     if taker == nil { state.refused = Set(next.map(\.digest)) }
@@ -263,6 +264,22 @@ extension ZoneEviction: EvictionAdvisor {
             }
         }
         return true
+    }
+
+    /// The neighbor's copy has the low value of a duplicate until this node has dropped its own.
+    private func dropHandedOver(_ blobs: [EvictableBlob]) async {
+        // After a failure, they leave in the next round.
+        try? await store.evict { round in
+            try await evicting(round, by: view.values()) { eviction in
+                for batch in blobs.batches(of: EvictionRequest.blobLimit) {
+                    let evictable = try await round.evictable(batch.map(\.key)).filter { blob in
+                        batch.contains { $0.digest == blob.digest }
+                    }
+                    if await eviction.search(evictable) { try await eviction.dropDuplicates(evictable) }
+                }
+            }
+            return try await round.used()
+        }
     }
 }
 
