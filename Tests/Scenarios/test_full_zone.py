@@ -92,23 +92,29 @@ class Limits(FullZone):
         self.assertEqual([len(self.holders(nodes, item)) for item in daily], [2] * len(daily))
 
     def test_no_spare_displaces_an_only_copy_during_an_outage(self):
-        nodes = self.zone(10, 10, copies=1)
-        builds = self.fill(nodes, 19)
-        self.assertTrue(self.pull(nodes[0], item := image("service", 2 * MIB)))
+        nodes = self.zone(10, 10)
+        builds = []
+        for number in range(40):
+            self.advance(2)
+            builds.append(image(f"build {number}", MIB // 2))
+            self.store(nodes[number % 2], builds[-1])
+        self.advance(30)
         self.registry.down = True
-        wait_until(lambda: not self.pull(nodes[0], image("other")), "a pull fails")
-        # The node looks for outages every ten seconds.
+        self.assertFalse(self.pull(nodes[0], image("other")))
+        # A node looks for outages every ten seconds.
         time.sleep(12)
         kept = [build for build in builds if self.holders(nodes, build)]
-        for node in nodes:
-            node.configure(node.base + f"copies = 2\nzone_order = ['default']\n{self.registry.table('r.test')}")
-            node.command("reload")
-        time.sleep(25)
+        # They need more room than the duplicates have.
+        wanted = [build for build in kept if self.holders(nodes, build) == nodes[:1]][-8:]
+        self.assertEqual(self.survivors(nodes[0], wanted), wanted)
+        self.assertEqual(len(wanted), 8)
+        time.sleep(40)
         self.assertEqual([build for build in builds if self.holders(nodes, build)], kept)
+        self.assertIn(1, [len(self.holders(nodes, build)) for build in wanted])
         self.assertEqual([self.shortage(node) for node in nodes], [None, None])
         self.registry.down = False
         wait_until(lambda: self.pull(nodes[0], image("other", 100_000)), "the upstream is back")
-        self.wait_for_copies(nodes, [item])
+        self.wait_for_copies(nodes, wanted)
 
     def test_a_full_node_passes_on_a_layer_that_it_has_evicted_as_surplus(self):
         full, other = self.zone(8, 64, copies=1)
