@@ -56,8 +56,7 @@ extension Evictor {
                 return state.lastRow
             }
             if last == 0 { _ = self.uses.takeChanges() }
-            var rows = try Self.rows(connection, after: last)
-            // If blobs were removed in another way, the counts differ, and all rows are reloaded.
+            let newest = try self.addRows(after: last, in: connection) { _ in }
             let known = self.state.withLock { state in
                 for id in state.partials where !parked.contains(where: { $0.id == id }) {
                     state.policy.remove(-id)
@@ -65,17 +64,14 @@ extension Evictor {
                 state.partials = state.partials.filter { state.policy[-$0] != nil }
                 return state.policy.count - state.partials.count
             }
-            if try connection.totals("blobs").count != Int64(known + rows.count) {
-                rows = try Self.rows(connection, after: 0)
-                let cached = Set(rows.map(\.id))
-                self.state.withLock { $0.policy.remove { $0 > 0 && !cached.contains($0) } }
-            }
-            for row in rows where self.state.withLock({ $0.policy[row.id] == nil }) {
-                let candidate = try self.candidate(row, in: connection)
-                self.state.withLock { $0.policy.insert(candidate) }
+            // If blobs were removed in another way, the counts differ, and all rows are compared.
+            if try connection.totals("blobs").count != Int64(known) {
+                var stored = Set<Int64>()
+                _ = try self.addRows(after: 0, in: connection) { stored.insert($0) }
+                self.state.withLock { $0.policy.remove { $0 > 0 && !stored.contains($0) } }
             }
             self.state.withLock { state in
-                state.lastRow = max(state.lastRow, rows.last?.id ?? 0)
+                state.lastRow = max(state.lastRow, newest)
                 for partial in parked where state.policy[-partial.id] == nil {
                     state.policy.insert(
                         EvictionCandidate(
@@ -86,12 +82,22 @@ extension Evictor {
         }
     }
 
-    private static func rows(_ connection: SQLiteConnection, after: Int64) throws -> [BlobRow] {
-        var rows: [BlobRow] = []
+    /// Adds the blobs that the policy lacks, a page at a time.
+    /// - Returns: the last row.
+    private func addRows(after first: Int64, in connection: SQLiteConnection, visit: (Int64) -> Void) throws
+        -> Int64
+    {
+        var last = first
         while true {
-            let next = try connection.blobs(after: rows.last?.id ?? after, limit: 1000)
-            if next.isEmpty { return rows }
-            rows += next
+            let page = try connection.blobs(after: last, limit: 1000)
+            guard let end = page.last else { return last }
+            last = end.id
+            for row in page {
+                visit(row.id)
+                guard state.withLock({ $0.policy[row.id] == nil }) else { continue }
+                let candidate = try candidate(row, in: connection)
+                state.withLock { $0.policy.insert(candidate) }
+            }
         }
     }
 
