@@ -122,9 +122,10 @@ extension Evictor {
 
     /// Returns those of the blobs with these row IDs that are evictable, and that nothing needs.
     func evictable(_ keys: [Int64], pins: PinnedContent) async throws -> [EvictableBlob] {
-        try await index.readers.read { connection in
+        let since = sparesSmallObjectsSince
+        return try await index.readers.read { connection in
             try connection.blobs(ids: keys).compactMap { row in
-                if try connection.isNeeded(row) {
+                if try connection.isNeeded(row, orUsedSince: since) {
                     self.state.withLock { $0.policy.markNeeded([row.id]) }
                     return nil
                 }

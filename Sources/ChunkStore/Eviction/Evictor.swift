@@ -315,6 +315,7 @@ final class Evictor: SpaceReclaimer {
     func chooseVictim(pins: PinnedContent, among selection: Selection, sparesBases: Bool = true) async throws
         -> Victim?
     {
+        let since = sparesSmallObjectsSince
         return try await index.readers.read { connection in
             while true {
                 var failure: (any Error)?
@@ -329,7 +330,7 @@ final class Evictor: SpaceReclaimer {
                                 return true
                             }
                             if selection == .files, row.location != .file { return false }
-                            if selection == .unneeded, try connection.isNeeded(row) {
+                            if selection == .unneeded, try connection.isNeeded(row, orUsedSince: since) {
                                 needed.append(row.id)
                                 return false
                             }

@@ -1,10 +1,15 @@
+import Support
+import Synchronization
+
 /// Finds the small objects that other content, or the node itself, needs. They leave only when nothing else can.
 extension SQLiteConnection {
     /// The names of answers that can be fetched again.
     private static let cachedPrefixes = ["oci/", "oci-tags/", "oci-part/", "oci-former/", "go/", "missing/"]
 
-    func isNeeded(_ row: BlobRow) throws(StoreError) -> Bool {
+    /// - Parameter time: small objects that have been used since then count as needed too.
+    func isNeeded(_ row: BlobRow, orUsedSince time: Int64) throws(StoreError) -> Bool {
         guard row.location == .record else { return false }
+        if row.used >= time { return true }
         // Thousands of names may share a "not found" blob.
         let names = try all("SELECT name FROM refs WHERE blob = ? LIMIT 16", .integer(row.id)) {
             $0.text(0) ?? ""
@@ -29,5 +34,14 @@ extension SQLiteConnection {
         let parts = name.split(separator: "/", maxSplits: 3)
         guard parts.count == 4, parts[0] == "sumdb", parts[2] == "lookup" else { return nil }
         return "go/\(parts[3]).mod"
+    }
+}
+
+extension Evictor {
+    /// The time since which small objects stay for their own use. The manifest or go.mod of evicted content in use shows
+    /// what the site lacks, and its eviction would free next to nothing, unless small objects fill much of the store.
+    var sparesSmallObjectsSince: Int64 {
+        let areFew = state.withLock { $0.policy.smallBytes } < blobWriter.space.used / 10
+        return areFew ? environment.clock.milliseconds() - ValueRule.usePeriod : .max
     }
 }
