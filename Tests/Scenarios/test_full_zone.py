@@ -89,7 +89,10 @@ class Limits(FullZone):
         self.advance(0.5)
         for number in range(50):
             self.store(first, image(f"old tag {number}", MIB // 2))
-        self.assertEqual([len(self.holders(nodes, item)) for item in daily], [2] * len(daily))
+        # On a busy machine, the neighbor may learn of the pulls only after it has evicted its copies.
+        self.wait_for_copies(nodes, daily)
+        self.assertTrue(all(self.pull(first, item) for item in daily))
+        self.assertEqual([self.fetches(item) for item in daily], [1] * len(daily))
 
     def test_no_spare_displaces_an_only_copy_during_an_outage(self):
         nodes = self.zone(10, 10)
