@@ -245,12 +245,14 @@ final class SimulatedZone {
         var lastCopy = time
         for _ in 0..<1000 {
             let copies = counts.copies
+            let stored = nodes.map(\.images)
             try step(seconds: 1)
             if counts.copies > copies { lastCopy = time }
             // In a zone that is too small, refused offers are repeated every hour.
             if time - lastCopy > 2 * 3_600_000 { return }
             guard counts.copies <= limit else { break }
-            guard nodes.allSatisfy(\.fresh.isEmpty) else { continue }
+            // Gossip reports this step's changes only in the next.
+            guard nodes.allSatisfy(\.fresh.isEmpty), nodes.map(\.images) == stored else { continue }
             guard let next = nodes.compactMap(\.scans.next).min() else { return }
             for _ in 0..<3 { gossip() }
             time += max(0, Int64((next - now) / .milliseconds(1)))
