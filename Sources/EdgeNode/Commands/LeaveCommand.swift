@@ -19,8 +19,8 @@ struct LeaveCommand: AsyncParsableCommand {
         commandName: "leave", abstract: "Stop being a client node, and restore this machine's clients.",
         discussion: """
             The command undoes `edgenode join` with a client token. It restores the clients' settings, stops and \
-            disables the service, and deletes the enrollment and the node's key. It needs no network, and stops no \
-            container. The site lists the machine until you remove it there.
+            disables the service, and deletes the enrollment and the node's key. It also disables the runners, \
+            which exit once their current program has ended. It needs no network, and stops no container. The site lists the machine until you remove it there.
 
             EXAMPLES
               sudo edgenode leave
@@ -47,6 +47,11 @@ struct LeaveCommand: AsyncParsableCommand {
         if let failure = report?.failure { throw failure }
 
         if try SystemService.stop(for: file) { say("stopped and disabled edgenode.service") }
+        if try SystemService.disableRunners(for: file) {
+            say(
+                "disabled the runners; after another join, run: sudo systemctl enable --now edgenode-run@NAME"
+            )
+        }
         try data.enter()
         try StoreHandover(configuration).recordOwner()
         try IdentityFiles(data).removeClientEnrollment()

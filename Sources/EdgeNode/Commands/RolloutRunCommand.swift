@@ -12,7 +12,7 @@ struct RolloutRunCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run", abstract: "At a site, run a program each time a rollout's content changes.",
         discussion: """
-            Runs until it is stopped, and reports each result to the head office. Canaries wait for the result, \
+            Runs until it is stopped or the client node leaves its site, and reports each result to the head office. Canaries wait for the result, \
             also while this command is stopped, until you use --retire. The program runs as the caller, with \
             ROLLOUT_NAME, ROLLOUT_REVISION and ROLLOUT_IMAGES (one per line, with digests) in its environment. \
             It starts only within the revision's window. If it exits with 75, it is started again later.
@@ -24,6 +24,9 @@ struct RolloutRunCommand: AsyncParsableCommand {
               edgenode rollout run till -- docker compose -f /srv/till/compose.yaml up -d --wait
               edgenode rollout run till --retry
             """)
+
+    /// Ends a runner whose machine is no longer a client node.
+    private struct SiteLeft: Error {}
 
     /// The pause after a postponement doubles within this range.
     private static let pauses = Duration.seconds(2)...Duration.seconds(60)
@@ -57,6 +60,12 @@ struct RolloutRunCommand: AsyncParsableCommand {
             return Terminal.show(
                 reply.changed ? "retired the runner of \(name)" : "\(name) has no runner on this node")
         }
+        do { try await runRevisions(at: node, timeout: limit) } catch is SiteLeft {
+            Terminal.printError("edgenode: this machine has left its site, so the runner of \(name) ends")
+        }
+    }
+
+    private func runRevisions(at node: NodeConfiguration, timeout limit: Duration) async throws {
         let file = ProgramFile()
         _ = try await deliver(.init(.poll, name), to: node)
         try lock(node)
@@ -155,12 +164,20 @@ struct RolloutRunCommand: AsyncParsableCommand {
         return reply
     }
 
+    /// Whether `edgenode leave` has removed the enrollment with which the runner started.
+    private static func hasLeft(_ node: NodeConfiguration) -> Bool {
+        guard node.mode.isClientNode else { return false }
+        let directory = ClientEnrollment.Files(dataDirectory: node.node.dataDirectory).directory
+        return access(directory, F_OK) != 0 && errno == ENOENT
+    }
+
     /// Repeats the request while the node is stopped or cannot save it.
     private func deliver(_ request: RunnerService.Request, to node: NodeConfiguration) async throws
         -> RunnerService.Reply
     {
         var shown: String?
         while true {
+            if Self.hasLeft(node) { throw SiteLeft() }
             do { return try await send(request, to: node) } catch {
                 let failure = error as? CommandFailure
                 if failure?.status == .usage || failure?.status == .noPermission { throw error }

@@ -5,6 +5,7 @@ import Support
 /// The systemd unit of the package.
 package enum SystemService {
     private static let unit = "edgenode.service"
+    private static let runnerTemplate = "edgenode-run@.service"
 
     package static var isActive: Bool { systemctl("is-active") }
     package static var isEnabled: Bool { systemctl("is-enabled") }
@@ -59,7 +60,18 @@ package enum SystemService {
         return true
     }
 
-    private static func systemctl(_ verb: String) -> Bool {
+    /// Disables the units of all runners. Each running one ends by itself, so that no program is cut off halfway.
+    /// - Returns: whether one was enabled.
+    package static func disableRunners(for file: String?) throws(CommandFailure) -> Bool {
+        guard manages(file), systemctl("is-enabled", runnerTemplate) else { return false }
+        guard systemctl("disable", runnerTemplate) else {
+            throw CommandFailure(
+                .unavailable, "`systemctl disable \(runnerTemplate)` failed; run it with sudo")
+        }
+        return true
+    }
+
+    private static func systemctl(_ verb: String, _ unit: String = SystemService.unit) -> Bool {
         let arguments = ["systemctl", "--no-ask-password", verb, unit].map { $0.withCString { strdup($0) } }
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
