@@ -5,6 +5,7 @@ import os
 import re
 import shlex
 
+from client_nodes import ClientNodeScenario
 from harness import Scenario, token, token_table, wait_until
 from layer_updates import APP, metric
 from rollouts import FAST, RolloutScenario, key_of, site_of
@@ -106,3 +107,12 @@ class Unknowns(Scenario):
         broken.answer = lambda request: (200, {"Content-Type": "application/json"}, json.dumps(status).encode())
         for command in ["status"], ["top", "--count", "1"]:
             self.assertRegex(node.command(*command, "--url", broken.url, check=False).stdout, r"\nstore +unknown\n")
+
+
+class ClientNodeTraffic(ClientNodeScenario):
+    def test_only_a_member_calls_its_traffic_wan(self):
+        till = self.till(self.seed_list_site())
+        for node, said, unsaid in (till, "network traffic", "WAN"), (self.members[0], "WAN traffic", "network traffic"):
+            for text in node.command("status", check=False).stdout, text_of(node, "/"):
+                self.assertRegex(text, f"(?i){said}")
+                self.assertNotIn(unsaid, text)

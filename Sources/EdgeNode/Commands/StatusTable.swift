@@ -44,7 +44,7 @@ enum StatusTable {
         var rows: [Row] = []
         if let line = report.traffic.lineWords(ByteSize.rounded) {
             let limit = report.traffic.lineLimit.map { "; current limit \(ByteRate.text(Int64($0)))" } ?? ""
-            rows.append(("WAN traffic", line + limit))
+            rows.append(("\(report.node.linkName) traffic", line + limit))
         }
         if let layers = report.traffic.layers, layers.deltas > 0 {
             let (sent, size) = (

@@ -83,7 +83,7 @@ enum TopTable {
             func count(_ traffic: Traffic) -> Int { traffic.linkBytes ?? traffic.lineBytes ?? 0 }
             let pace =
                 baseline.flatMap { $0.byteRate(count(traffic), count($0.report.traffic), in: .text) } ?? "-"
-            lines.insert("WAN traffic \(words), now \(pace)\(limit)", at: 2)
+            lines.insert("\(node.linkName) traffic \(words), now \(pace)\(limit)", at: 2)
         }
         lines += Table.responses(traffic, since: baseline, in: .text).paragraph
         lines += Table.peers(node.peers ?? [], since: baseline, in: .text).paragraph

@@ -172,6 +172,7 @@ struct FleetComponents: Sendable {
             status.site?.recovery = recovery
         }
         status.keep = keeper.status.value
+        if service.site.environment.value.isClientNode { status.isClientNode = true }
     }
 
     /// Returns what the head office learns about this node.

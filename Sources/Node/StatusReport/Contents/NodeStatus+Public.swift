@@ -20,6 +20,7 @@ extension NodeStatus {
             registries: registries.map(\.publicView), inFlight: inFlight.map(Self.publicView),
             alarms: alarms.map(Self.publicView))
         view.name = name
+        view.isClientNode = isClientNode
         view.activeProblems = problems
         view.alarmDetails = alarmDetails?.map { $0.hidingFacts(behind: Self.hiddenMessage) }
         // This concerns only the node's own files and its cluster, and `/readyz` already makes it public.

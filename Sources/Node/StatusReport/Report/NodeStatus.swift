@@ -18,6 +18,8 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     public var notReadyBecause: String?
     /// The reason why a cluster member runs standalone, or nil if it does not.
     public var aloneBecause: String?
+    /// True on a client node, and nil on any other.
+    package var isClientNode: Bool?
     public var store: Store
     public var upstreams: [Upstream]
     /// The registries that have cached content or have been contacted.

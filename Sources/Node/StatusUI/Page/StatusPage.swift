@@ -95,7 +95,8 @@ struct StatusPage {
         guard let history = extras.history else { return sinceStart }
         return [(48, 1800, "Last 24 hours"), (60, 43_200, "Last 30 days")].map { count, span, title in
             let samples = history.spans(count, of: Int64(span), now: extras.now)
-            return card(title, samples, TrafficChart(samples: samples, span: span))
+            return card(
+                title, samples, TrafficChart(samples: samples, span: span, link: report.node.linkName))
         }.joined() + sinceStart
     }
 
@@ -115,13 +116,13 @@ struct StatusPage {
         let figure =
             fleet.showsSavings
             ? "\(size(all.served)) <small>served</small>"
-            : "\(Markup.bytes(all.saved)) <small>of WAN traffic saved</small>"
+            : "\(Markup.bytes(all.saved)) <small>of \(report.node.linkName) traffic saved</small>"
         return """
             <article><h2>\(title)</h2>
             <p class="big">\(figure)</p>
             \(chart.html)
             <p><span class="key served"></span>\(size(all.served)) served<br><span class="key line"></span>\
-            \(size(all.line)) over the WAN</p>
+            \(size(all.line)) over the \(report.node.linkName)</p>
             <p class="soft">\(hits)\(zones)</p></article>
             """
     }
@@ -130,7 +131,9 @@ struct StatusPage {
         let traffic = report.traffic
         let rate =
             traffic.hitRate.map { "\(Int(($0 * 100).rounded())) % cache hits" } ?? "no requests yet"
-        let line = traffic.lineWords(Markup.bytes).map { "<p>WAN traffic: \($0).</p>" } ?? ""
+        let link = report.node.linkName
+        let label = link.prefix(1).uppercased() + String(link.dropFirst())
+        let line = traffic.lineWords(Markup.bytes).map { "<p>\(label) traffic: \($0).</p>" } ?? ""
         let neighbours = traffic.neighbourBytes.map {
             "<p>From peers in this zone: \(Markup.bytes(Int64($0))).</p>"
         }
