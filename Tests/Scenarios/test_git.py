@@ -107,6 +107,22 @@ class Git(Scenario):
             self.assertEqual(list(pool.map(self.word, names)), names)
         self.assertLessEqual(self.server.peak, 6)
 
+    def test_a_rollout_does_not_take_a_query_from_the_clone_unnoticed(self):
+        self.commit("lib", "a")
+        self.start()
+
+        def release(*words):
+            return self.edge.command("rollout", "create", "lib", "--to", "*", "--from", "corp.test/lib@latest", *words, check=False)
+
+        self.assertEqual(release("--strict").returncode, 0)
+        self.server.hook = lambda request: (401, {"WWW-Authenticate": 'Basic realm="git"'}, b"")
+        refused = release()
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("correct this node's credentials", refused.stderr)
+        self.server.hook = lambda request: (503, {}, b"")
+        self.assertIn("omit --strict", release("--strict").stderr)
+        self.assertIn("may be outdated", release().stderr)
+
     def test_git_uses_the_proxy(self):
         seen, port = [], self.server.listener.server_port
 

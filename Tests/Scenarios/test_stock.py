@@ -199,7 +199,7 @@ class DeletedTags(RolloutScenario):
         self.source.hook = lambda request: "/manifests/v1" in request.path and error(403, "DENIED")
         refused = self.release("--window", "01:00-02:00", check=False)
         self.assertNotIn("no longer has", refused.stderr)
-        self.assertRegex(refused.stderr, f"may be outdated|name it {APP}:v1@{image.digest}")
+        self.assertRegex(refused.stderr, f"name it {APP}:v1@{image.digest}")
 
     def test_a_refresh_goes_on_and_names_the_tag(self):
         database = Image("database")

@@ -306,7 +306,7 @@ paths:
       description: >-
         Requires the role `deployer`. A deployer may name only content that it may pull. A rollout with settings
         requires `admin`.
-      parameters: [{$ref: "#/components/parameters/Rollout"}, {$ref: "#/components/parameters/IfRevision"}]
+      parameters: [{$ref: "#/components/parameters/Rollout"}, {$ref: "#/components/parameters/IfRevision"}, {$ref: "#/components/parameters/Strict"}]
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/RolloutDraft"}}}
@@ -341,7 +341,7 @@ paths:
       tags: [Rollouts]
       summary: Preview a new revision
       description: A dry run of `createRevision`, which requires the same role.
-      parameters: [{$ref: "#/components/parameters/Rollout"}, {$ref: "#/components/parameters/IfRevision"}]
+      parameters: [{$ref: "#/components/parameters/Rollout"}, {$ref: "#/components/parameters/IfRevision"}, {$ref: "#/components/parameters/Strict"}]
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/RolloutDraft"}}}
@@ -1687,6 +1687,11 @@ components:
       in: query
       description: The request fails with 422 unless this revision is the newest. Use 0 for a new rollout.
       schema: {type: integer, minimum: 0}
+    Strict:
+      name: strict
+      in: query
+      description: If true, the request fails with 422 instead of using the cached tags of an unreachable registry.
+      schema: {type: boolean}
     Digest:
       name: Edgenode-Digest
       in: header
@@ -2491,6 +2496,7 @@ components:
             The reason why the node cannot serve. Absent if it is ready. A node with an unreachable upstream is still
             ready, because it serves cached content.
         alone_because: {type: string, description: Why a cluster member is running without its cluster. Otherwise absent.}
+        is_client_node: {type: boolean, description: True on a client node. Otherwise absent.}
         store: {$ref: "#/components/schemas/Store"}
         upstreams: {type: array, items: {$ref: "#/components/schemas/Upstream"}, description: The upstreams and parents.}
         registries:

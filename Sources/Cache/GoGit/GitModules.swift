@@ -111,8 +111,17 @@ package final class GitModules: UpstreamTransport {
         do throws(GitFailure) {
             return try await answer(asked, module, source, request)
         } catch {
+            // "Not found" would let the cached versions stand in for a repository to which the node has lost access.
+            if request.needsCurrent, case .refused = error, await hasClone(of: module, in: source) {
+                throw .refused(UpstreamErrorResponse(upstream: "git (\(module))", status: 401))
+            }
             throw failure(error, of: module, source)
         }
+    }
+
+    private func hasClone(of module: ModulePath, in source: GitSource) async -> Bool {
+        guard let location = try? await discovery.location(of: module, in: source) else { return false }
+        return await clones.clone(of: location.remote).known() != nil
     }
 
     /// Maps a git failure to the failure reported to the client. It never counts against the upstream as a
@@ -157,9 +166,9 @@ package final class GitModules: UpstreamTransport {
     ) async throws(GitFailure) -> UpstreamResponse {
         let pace = configuration.isThrifty ? request.bandwidth.map { GitThrottle($0) } : nil
         return try await clone.reading { () async throws(GitFailure) -> UpstreamResponse in
+            let refs = try await self.refs(for: asked, home, clone, pace, needsCurrent: request.needsCurrent)
             let module = GitModule(
-                module: home, clone: clone, refs: try await refs(for: asked, home, clone, pace), pace: pace,
-                timeout: configuration.timeout)
+                module: home, clone: clone, refs: refs, pace: pace, timeout: configuration.timeout)
             defer { if !configuration.isThrifty { clone.complete(module.refs) } }
             switch asked {
             case .list:
@@ -191,14 +200,16 @@ package final class GitModules: UpstreamTransport {
 
     /// Returns the refs needed for a request: the last known refs if they contain the requested version,
     /// otherwise the server's current refs.
+    /// - Parameter needsCurrent: whether to fail, instead of using the last known refs, if the server does not answer.
     private func refs(
-        for asked: GoRequest, _ home: RepositoryModule, _ clone: GitClone, _ pace: GitThrottle?
+        for asked: GoRequest, _ home: RepositoryModule, _ clone: GitClone, _ pace: GitThrottle?,
+        needsCurrent: Bool
     ) async throws(GitFailure) -> GitRefs {
         let known = await clone.known()
         if let known, let version = asked.version, await has(version, known, home, clone) { return known }
         let host = clone.remote.host
         if let reason = backingOff.reason(host) {
-            if let known { return known }
+            if let known, !needsCurrent { return known }
             throw .unreachable(reason)
         }
         do throws(GitFailure) {
@@ -216,7 +227,7 @@ package final class GitModules: UpstreamTransport {
                 backingOff.note(error, of: clone.remote, pause: Self.backOffFor)
                 fallthrough
             case .slow, .unable:
-                guard let known else { throw error }
+                guard let known, !needsCurrent else { throw error }
                 logger.notice("failed to update \(clone.remote); serving from the existing clone: \(error)")
                 return known
             case .notFound, .refused, .damaged: throw error

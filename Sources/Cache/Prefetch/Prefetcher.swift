@@ -82,10 +82,7 @@ package struct Prefetcher: Sendable {
     }
 
     /// Fetches the manifest of an image, and returns the image with its digest.
-    /// - Returns: also a warning if the tag could not be checked with the upstream.
-    package func resolve(_ image: ImageReference, revalidates: Bool) async throws -> (
-        ImageReference, warning: String?
-    ) {
+    package func resolve(_ image: ImageReference, revalidates: Bool) async throws -> ImageReference {
         var rateLimit = RateLimitWait()
         while true {
             do throws(ContentFailure) {
@@ -93,7 +90,7 @@ package struct Prefetcher: Sendable {
                     .manifest(image.repository, image.manifest),
                     options: FetchOptions(priority: priority, revalidates: revalidates))
                 let digest = image.digest ?? stored.manifestDigest
-                return (ImageReference(image.repository, tag: image.tag, digest: digest), stored.warning)
+                return ImageReference(image.repository, tag: image.tag, digest: digest)
             } catch {
                 guard let pause = rateLimit.pause(after: error) else { throw error }
                 try await Task.sleep(for: pause)

@@ -59,7 +59,7 @@ struct RemoteContent: ContentService {
     private func get(
         _ target: String, keeping limit: Int64, _ options: FetchOptions, progress: (Int64) -> Void = { _ in }
     ) async throws(ContentFailure) -> NodeClient.Answer {
-        var headers = options.revalidates ? [("Cache-Control", "no-cache")] : []
+        var headers = options.headers
         if target.contains("/manifests/") { headers += MediaType.manifests.map { ("Accept", $0) } }
         if !client.isRemote { headers.append((FetchRoute.priorityHeader, "client")) }
         let answer: NodeClient.Answer

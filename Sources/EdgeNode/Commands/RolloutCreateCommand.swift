@@ -16,6 +16,9 @@ struct RolloutCreateCommand: AsyncParsableCommand {
             nothing has changed, no revision is created. The command then waits while the head office fetches the \
             content. A login needs the role deployer.
 
+            The command fails if a registry or a module proxy refuses to resolve a tag or a query such as @latest. If \
+            one is unreachable, the command uses the cache and prints a note, or fails with --strict.
+
             EXAMPLES
               edgenode rollout create till --from site/till:4.2 --to 'shop-*' --canary shop-oslo
               helm template chart/ | edgenode rollout create till --from - --to region=north
@@ -104,11 +107,19 @@ struct RolloutCreateCommand: AsyncParsableCommand {
             image.platforms = platforms.isEmpty ? nil : platforms
             return image
         }
-        draft.files = try await moduleFiles(request.modules, client)
+        let modules = try await moduleFiles(request.modules, client)
+        draft.files = modules.files
         var change = try await client.changeRollout(
             dryRun ? RolloutRoutes.plan : RolloutRoutes.create,
-            RolloutRequest(name, draft, ifRevision: condition.ifRevision))
-        change.notes += warnings
+            RolloutRequest(name, draft, ifRevision: condition.ifRevision, isStrict: strictness.strict))
+        if strictness.strict,
+            let note = change.notes.first(where: { $0.contains(CurrentContent.outdatedNotice) })
+        {
+            throw CommandFailure(
+                .incomplete,
+                "\(note); the head office has used it despite --strict, so upgrade the head office")
+        }
+        change.notes += modules.notes + warnings
         if draft.images.contains(where: { $0.platforms != nil }),
             change.details?.images.contains(where: { $0.platforms != nil }) != true
         {
@@ -167,23 +178,27 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         return (request, request.warnings + omitted)
     }
 
-    /// Has the node fetch the modules, and returns the names of their files.
-    private func moduleFiles(_ modules: WarmList, _ client: NodeClient) async throws -> [String] {
-        guard !modules.items.isEmpty else { return [] }
+    /// Has the node fetch the modules, and returns the names of their files and the notes about outdated queries.
+    private func moduleFiles(_ modules: WarmList, _ client: NodeClient) async throws -> (
+        files: [String], notes: [String]
+    ) {
+        guard !modules.items.isEmpty else { return ([], []) }
         let line = ProgressLine()
-        let summary = try await client.withContent { content in
+        let (summary, notes) = try await client.withContent { node -> (PrefetchPlan.Summary, [String]) in
+            let content = CurrentContent(node, isStrict: strictness.strict)
             let run = PrefetchRun(content, concurrency: 8) { event in
                 if case .progress(let progress) = event {
                     line.show("resolving modules: \(progress.summary)")
                 }
             }
-            return try await run.run(modules)
+            let summary = try await run.run(modules)
+            return (summary, content.notes)
         }
         line.end()
         guard summary.failures.isEmpty else {
             throw CommandFailure(.incomplete, summary.failures.prefix(20).joined(separator: "\n"))
         }
-        return summary.files.map(\.content)
+        return (summary.files.map(\.content), notes)
     }
 
     private static func seconds(_ text: String?, _ option: String) throws -> Int? {

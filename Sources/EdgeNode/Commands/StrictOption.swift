@@ -5,7 +5,10 @@ import Support
 struct StrictOption: ParsableArguments {
     @Flag(
         help:
-            "Fail if a source has a file that is not understood, or if an image, a chart or a toolchain is skipped."
+            """
+            Fail if a source has a file that is not understood, or if an image, a chart or a toolchain is skipped. \
+            For rollout create and warm, also fail instead of resolving a tag or a module query from the cache.
+            """
     )
     var strict = false
 

@@ -90,9 +90,10 @@ struct WarmCommand: AsyncParsableCommand {
         let client = try client(configuration)
         if check { return try await check(request, OfflineCheck(client: client, parser: parser)) }
         let line = ProgressLine()
-        let summary = try await client.withContent { content in
-            try await request.resolveInferredImages(with: content, parser)
+        let summary = try await client.withContent { node in
+            try await request.resolveInferredImages(with: node, parser)
             try strictness.report(request.warnings)
+            let content: any ContentService = strictness.strict ? CurrentContent(node, isStrict: true) : node
             try await request.selectTags(from: content, parser) { Terminal.printError("note: \($0)") }
             var run = PrefetchRun(content, concurrency: parallel) { event in
                 switch event {

@@ -12,6 +12,8 @@ package enum NodeHeaders {
     /// When a hosted tag last changed, in milliseconds since 1970, or 0 if the node has no record of it. Every change
     /// increases it, whatever the clocks say.
     package static let tagTime = "Edgenode-Tag-Time"
+    /// Marks a request as a `CurrentLookup`.
+    package static let current = "Edgenode-Current"
     /// Sent by the local proxy with go's requests, for which it chooses the next source itself.
     package static let relay = "Edgenode-Relay"
     /// Identifies the proxy that generated an error, as opposed to the origin server (RFC 9209).

@@ -22,6 +22,11 @@ extension HTTPClientRequest {
         }
         if let via = request.via, isOwn { message.headers.add(name: "Via", value: via) }
         if isOwn { message.headers.add(contentsOf: request.ownHeaders.map { ($0, $1) }) }
+        if isOwn, request.needsCurrent {
+            for (name, value) in CurrentLookup.headers {
+                message.headers.replaceOrAdd(name: name, value: value)
+            }
+        }
         if !request.accept.isEmpty {
             message.headers.add(name: "Accept", value: request.accept.joined(separator: ", "))
         }

@@ -28,6 +28,7 @@ extension UpstreamMetadata {
         node = headers.first(name: NodeHeaders.node).map { String($0.prefix(64)) }
         isPublic = headers.first(name: NodeHeaders.contentClass).map { $0 == "public" }
         tagTime = headers.first(name: NodeHeaders.tagTime).flatMap { Int64($0) }
+        warning = headers.first(name: "warning").map { String($0.drop { $0 != "\"" }.prefix(300)) }
         links = headers["link"].prefix(16).map { String($0.prefix(4096)) }
         rateLimit = UpstreamRateLimit(
             limit: headers.first(name: "ratelimit-limit"),
@@ -161,9 +162,9 @@ extension UpstreamFailure {
         case .remoteConnectionClosed:
             .unreachable(upstream: upstream, reason: "connection closed without a response")
         case .proxyAuthenticationRequired:
-            .unreachable(upstream: upstream, reason: "the proxy requires a user name and password")
+            .unreachable(upstream: upstream, reason: proxyLoginReason)
         case .invalidProxyResponse:
-            .unreachable(upstream: upstream, reason: "the proxy refused to connect")
+            .unreachable(upstream: upstream, reason: proxyRefusalReason)
         default: .unreachable(upstream: upstream, reason: "\(error)")
         }
     }

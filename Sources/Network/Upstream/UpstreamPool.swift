@@ -163,8 +163,18 @@ public final class UpstreamPool: Sendable {
             request.tls = upstream.tls
             return try await transport.get(request)
         }
-        if request.failsFast { return try await getFailingFast(request, from: upstream) }
-        return try await send(request, to: upstream)
+        var request = request
+        request.needsCurrent =
+            CurrentLookup.isActive && (upstream.isParent || request.url.origin.scheme == .git)
+        let response: UpstreamResponse
+        if request.failsFast {
+            response = try await getFailingFast(request, from: upstream)
+        } else {
+            response = try await send(request, to: upstream)
+        }
+        guard request.needsCurrent, let warning = response.metadata.warning else { return response }
+        response.body.cancel()
+        throw .unable(upstream: upstream.name, reason: warning)
     }
 
     /// - Parameter skipsBreaker: whether to send the request even while the circuit breaker is open.

@@ -72,6 +72,8 @@ public struct UpstreamRequest: Sendable {
     package var longPoll: Duration?
     /// Headers of the node's own, such as a signature. They are sent only to the origin of `url`.
     package var ownHeaders: [String: String] = [:]
+    /// Whether a parent or a git clone must not answer from its cache. `UpstreamPool` sets it for a `CurrentLookup`.
+    package var needsCurrent = false
     /// Whether the request is a health probe, which uses a short timeout.
     package var isProbe = false
     /// How long a request with no alternative source waits for an open circuit breaker. If nil, it fails
@@ -130,6 +132,8 @@ public struct UpstreamMetadata: Sendable, Equatable {
     public var isPublic: Bool?
     /// `Edgenode-Tag-Time`, from a node that hosts the registry.
     public var tagTime: Int64?
+    /// The quoted text of `Warning`, with which a node marks a response that its upstream has not confirmed.
+    var warning: String?
     /// `Docker-Content-Digest`, verbatim.
     public var digest: String?
     /// `OCI-Namespace`: the registry that the response refers to.

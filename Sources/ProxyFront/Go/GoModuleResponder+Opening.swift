@@ -10,10 +10,10 @@ import Support
 /// The lookups of `LocalContentService`.
 extension GoModuleResponder {
     /// Finds a file or a checksum record for a caller, or starts its download.
-    func open(_ asked: GoRequest, as caller: Caller, revalidates: Bool) async throws(GoProxyError)
+    func open(_ asked: GoRequest, as caller: Caller, options: FetchOptions) async throws(GoProxyError)
         -> OpenedContent
     {
-        let context = caller.context(revalidates: revalidates)
+        let context = caller.context(options)
         guard let module = asked.module else { throw GoProxyError(.notFound, .text(.notFound, "not found")) }
         let admission = try await caller.admission(to: .module(module), by: access)
             .mapError { refused($0, module.text, context) }.get()
@@ -40,7 +40,7 @@ extension GoModuleResponder {
 
     /// Stores a file that the response to `request` depends on. A failure leaves the file uncached.
     func fetchWhole(_ resource: GoResource, for request: Request, _ admission: Admission) async {
-        let context = Caller.client(request).context(revalidates: false)
+        let context = Caller.client(request).context()
         guard let opened = try? await open(resource, context, admission, isAudited: false) else { return }
         _ = try? await opened.complete()
     }

@@ -40,7 +40,7 @@ extension GoModuleResponder {
         guard let deltas, let zip = ModuleFile(zip: resource.name) else { return nil }
         do throws(WireError) {
             guard let route = try ZipDeltaRoute(zip, query: request.query ?? "") else { return nil }
-            let context = Caller.client(request).context(revalidates: false)
+            let context = Caller.client(request).context()
             let requester: DeltaRequester =
                 admission.user == nil || admission.isClientNode
                 ? .anonymous(address: request.client) : .authenticated

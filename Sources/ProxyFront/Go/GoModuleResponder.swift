@@ -344,6 +344,9 @@ public final class GoModuleResponder: Responder {
             resource: resource, admission: admission, sources: sources, readAhead: readAhead,
             fetchZip: { await self.fetchWhole($0, for: request, $1) },
             admit: { admission == .command ? admission : await self.admission(of: request, to: $0) })
+        if request.needsCurrent, !request.forbidsFetching, file.isMutable, !file.upstream.isEmpty {
+            return await current(file, cached)
+        }
         var isRefresh = request.wantsRenewal
         if let cached, !isRefresh, !request.forbidsFetching {
             isRefresh = await file.mayOfferUnavailableVersion(cached, within: configuration.refreshTimeout)
@@ -364,6 +367,20 @@ public final class GoModuleResponder: Responder {
                 return .content(info, stale: nil)
             }
             return .failure(failed(failure, resource, admission, isKept: isKept))
+        }
+    }
+
+    /// Answers a `CurrentLookup`, whose sender must be able to tell a refusal from an outage.
+    private func current(_ file: RequestedFile, _ cached: NamedContent?) async -> Found {
+        switch await names.currentAnswer(file, cached: cached) {
+        case .found(let content, let stale): return .content(await stored(content), stale: stale)
+        case .failed(let failure, _):
+            let error = failed(failure, file.resource, file.admission)
+            // A relayed 403 has the reason in its body.
+            guard error.kind != .denied, let refusal = failure.explainedRefusal else {
+                return .failure(error)
+            }
+            return .failure(GoProxyError(.denied, GoResponses.problem(403, refusal)))
         }
     }
 

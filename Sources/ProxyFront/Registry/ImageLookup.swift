@@ -88,14 +88,14 @@ struct ImageLookup: Sendable {
 
     /// Resolves a name, admits the caller and runs a lookup. Records a failure as for a pull.
     func admitting<Value>(
-        _ caller: Caller, to asked: RegistryRequest, revalidates: Bool,
+        _ caller: Caller, to asked: RegistryRequest, options: FetchOptions,
         _ lookup: (AdmittedRequest) async throws(RegistryError) -> Value
     ) async throws(RegistryError) -> Value {
         let (target, context): (RegistryTarget, Request)
         do throws(RegistryDirectoryError) {
             let (repository, upstream) = try directory.resolve(path: asked.path, namespace: asked.namespace)
             (target, context) = (
-                RegistryTarget(asked, repository, upstream), caller.context(revalidates: revalidates)
+                RegistryTarget(asked, repository, upstream), caller.context(options)
             )
         } catch {
             throw RegistryError(error)
@@ -153,10 +153,10 @@ struct ImageLookup: Sendable {
     }
 
     /// Finds content for a caller, or starts its download.
-    func open(_ asked: RegistryRequest, as caller: Caller, revalidates: Bool = false)
+    func open(_ asked: RegistryRequest, as caller: Caller, options: FetchOptions = FetchOptions())
         async throws(RegistryError) -> OpenedContent
     {
-        try await admitting(caller, to: asked, revalidates: revalidates) { admitted throws(RegistryError) in
+        try await admitting(caller, to: asked, options: options) { admitted throws(RegistryError) in
             switch admitted.asked.endpoint {
             case .manifest(let reference):
                 let (content, stale) = try await manifest(reference, admitted)

@@ -52,7 +52,7 @@ final class ListEndpoint: Sendable {
             ask: ask,
             read: read, shared: shared, joined: joined)
         let cached = await list.cached(in: coordinator)
-        switch await names.answer(list, cached: cached, isRefresh: admitted.request.wantsRenewal) {
+        switch await list.answer(from: names, cached: cached) {
         case .found(let content, let stale): return (content, stale)
         case .failed(let failure, _): throw failure
         }

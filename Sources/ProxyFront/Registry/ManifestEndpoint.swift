@@ -123,7 +123,7 @@ final class ManifestEndpoint: Sendable {
         if let cached, await !access.mayHave(cached.reference, admitted, probe: requested.probe) {
             open = nil
         }
-        switch await names.answer(requested, cached: open, isRefresh: admitted.request.wantsRenewal) {
+        switch await requested.answer(from: names, cached: open) {
         case .found(var content, let stale):
             if stale == nil { content = await negotiate(content, tag, admitted) }
             if content.source == .peer, content.reference.isImported {

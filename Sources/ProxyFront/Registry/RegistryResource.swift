@@ -1,4 +1,5 @@
 import ChunkStore
+import GoProxyCore
 import OCIClient
 import PullThrough
 import RegistryCore
@@ -22,6 +23,12 @@ extension RegistryResource {
             await access.mayHave(cached.reference, admitted, probe: probe)
         else { return nil }
         return cached
+    }
+
+    /// Looks the resource up as recently as the request demands.
+    func answer(from names: NamePuller, cached: NamedContent?) async -> NamedResult {
+        if admitted.needsCurrent { return await names.currentAnswer(self, cached: cached) }
+        return await names.answer(self, cached: cached, isRefresh: admitted.request.wantsRenewal)
     }
 
     var upstream: String { admitted.repository.registry.text }

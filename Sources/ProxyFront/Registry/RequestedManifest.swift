@@ -125,7 +125,8 @@ struct RequestedManifest: RegistryResource {
     private func revalidate(
         _ tag: Tag, _ cached: NamedContent, as requester: UpstreamIdentity
     ) async throws(FetchFailure) -> NamedContent {
-        guard !isUnreachable else {
+        // The pool's failure names the cause, which decides whether a current lookup was refused.
+        guard !isUnreachable || CurrentLookup.isActive else {
             throw .upstream(
                 .unreachable(
                     upstream: upstream, reason: "requests to this registry are paused after recent failures"))

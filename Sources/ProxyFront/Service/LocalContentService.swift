@@ -53,7 +53,7 @@ package struct LocalContentService: ContentService {
             }
         if options.priority == .prefetch { await beforePrefetch?() }
         return try await run(as: caller, options) {
-            let opened = try await open(target, as: caller, revalidates: options.revalidates)
+            let opened = try await open(target, as: caller, options: options)
             let result = try await complete(
                 opened, of: target, as: caller, keeping: limit, progress: progress)
             // A signature must be readable while the store is full.
@@ -71,7 +71,7 @@ package struct LocalContentService: ContentService {
         try await run(as: .node, options) {
             let asked = RegistryRequest(.tags(Pagination()), in: repository)
             let images = try await lookup(for: asked)
-            return try await images.admitting(.node, to: asked, revalidates: options.revalidates) {
+            return try await images.admitting(.node, to: asked, options: options) {
                 admitted throws(RegistryError) in
                 try await images.tags(Pagination(), admitted).entries
             }
@@ -84,7 +84,7 @@ package struct LocalContentService: ContentService {
         try await run(as: .node, options) {
             let asked = RegistryRequest(.referrers(digest, artifactTypes: []), in: repository)
             let (images, limit) = (try await lookup(for: asked), Int(ImageGraph.Limits.referrerListBytes))
-            let found = try await images.admitting(.node, to: asked, revalidates: options.revalidates) {
+            let found = try await images.admitting(.node, to: asked, options: options) {
                 admitted throws(RegistryError) in
                 try await images.referrers(of: digest, byteLimit: limit, admitted).entries
             }
@@ -98,15 +98,17 @@ package struct LocalContentService: ContentService {
 
     /// The first half of `ensure`: finds the content or starts its download.
     /// - Throws: `RegistryError` or `GoProxyError`.
-    func open(_ target: Target, as caller: Caller, revalidates: Bool = false) async throws -> OpenedContent {
+    func open(_ target: Target, as caller: Caller, options: FetchOptions = FetchOptions()) async throws
+        -> OpenedContent
+    {
         switch target {
         case .image(let asked):
-            return try await lookup(for: asked).open(asked, as: caller, revalidates: revalidates)
+            return try await lookup(for: asked).open(asked, as: caller, options: options)
         case .module(let asked):
             if let next = try await moduleGate?.successor(for: asked) {
-                return try await next.open(target, as: caller, revalidates: revalidates)
+                return try await next.open(target, as: caller, options: options)
             }
-            return try await modules.open(asked, as: caller, revalidates: revalidates)
+            return try await modules.open(asked, as: caller, options: options)
         }
     }
 

@@ -12,7 +12,7 @@ extension Caller {
     }
 
     /// Returns the client's identity and the options for whole content, in the form in which lookups read them.
-    func context(revalidates: Bool) -> Request {
+    func context(_ options: FetchOptions = FetchOptions()) -> Request {
         var context =
             switch self {
             case .node: Request(target: "", headers: ["Accept": MediaType.manifests.joined(separator: ", ")])
@@ -20,7 +20,7 @@ extension Caller {
             }
         context.method = .get
         context.headers.remove("Range")
-        if revalidates { context.headers["Cache-Control"] = "no-cache" }
+        for (name, value) in options.headers { context.headers[name] = value }
         return context
     }
 }

@@ -5,7 +5,7 @@ extension ProblemCatalog {
             .siteListUnreadable, .siteValuesConflict, .siteValuesOverLimit, .siteAddedTwice,
             .siteNodesLockedOut, .joinedWithRevokedToken, .siteAuthorityLost, .rolloutDraftsCorrupt,
             .rolloutNotPinned, .rolloutRegistryUnknown, .rolloutRefreshFailed, .rolloutRefreshBlocked,
-            .rolloutContentMissing, .rollbackContentMissing, .rolloutTagDeleted,
+            .rolloutContentMissing, .rollbackContentMissing, .rolloutTagDeleted, .rolloutImageRefused,
             .rolloutRevisionsConflict, .rolloutRevisionLost, .rolloutRemovalLost, .rolloutPromotionLost,
             .nodesRefusedAfterRestore, .nodesReturned, .receiptListsRemovedNodes, .returnedChangesPending,
             .returnedRemovalsPending, .returnedChangesRefused, .rolloutRecovered,
@@ -135,11 +135,23 @@ extension ProblemCode {
             "the refresh of rollout {subject} keeps earlier digests, because their tags are deleted: {images}",
         remedy: "push the tags again, or repeat edgenode rollout create with other tags or with digests")
 
+    package static let rolloutImageRefused = ProblemCode(
+        "rollout_image_refused", .warning,
+        summary:
+            "a release has failed, because the head office is refused an image that the rollout already has",
+        text: "failed to create a revision of rollout {subject}: {reason}",
+        remedy: """
+            fix that cause, such as an expired password in [[registry.upstream]], run edgenode reload, and repeat \
+            edgenode rollout create
+            """)
+
     package static let rolloutRefreshFailed = ProblemCode(
         "rollout_refresh_failed", .error,
-        summary: "the scheduled refresh of a rollout has failed",
+        summary: "the scheduled refresh of a rollout keeps failing, or cannot ask a registry",
         text: "failed to refresh rollout {subject}: {reason}",
-        remedy: "check that this node can fetch its images and modules; the next refresh tries again")
+        remedy:
+            "fix that cause; the node tries again within ten minutes, or at once with edgenode rollout create"
+    )
 
     package static let rolloutRefreshBlocked = ProblemCode(
         "rollout_refresh_blocked", .error,

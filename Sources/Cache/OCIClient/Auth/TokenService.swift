@@ -147,7 +147,8 @@ final class TokenService: Sendable {
         case 429: return failure
         default:
             return .unusable(
-                upstream: refusal.upstream, reason: "the token request returned status \(refusal.status)")
+                upstream: refusal.upstream,
+                reason: "\(UpstreamFailure.tokenRejectionReason) \(refusal.status)")
         }
     }
 }

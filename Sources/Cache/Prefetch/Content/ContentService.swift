@@ -2,6 +2,7 @@ import GoModule
 import HTTPFront
 import OCI
 import Support
+import Upstream
 
 /// Fetches content into a node's store, subject to the access rules and the policy.
 package protocol ContentService: Sendable {
@@ -58,6 +59,8 @@ package struct FetchOptions: Sendable {
     package var priority: Priority
     /// Whether a cached tag, list or "not found" is checked with the upstream.
     package var revalidates: Bool
+    /// Whether the fetch is a `CurrentLookup`, which fails instead of using a cached tag, list or version query.
+    var needsCurrent = false
     /// The number of bytes of a blob or zip to return. Other content is a document, which is returned whole.
     package var byteLimit: Int64
     /// Whether a fetch for the node itself postpones the age limits, as a pull does.
@@ -65,6 +68,12 @@ package struct FetchOptions: Sendable {
 
     package init(priority: Priority = .prefetch, revalidates: Bool = false, byteLimit: Int64 = 0) {
         (self.priority, self.revalidates, self.byteLimit) = (priority, revalidates, byteLimit)
+    }
+
+    /// The request headers that demand as recent an answer as these options do.
+    package var headers: [(String, String)] {
+        if needsCurrent { return CurrentLookup.headers }
+        return revalidates ? [("Cache-Control", "no-cache")] : []
     }
 }
 

@@ -132,4 +132,12 @@ package struct NamePlan: Sendable, Equatable {
         case .none: return isOwnImport ? [.cached] : [.statement, .cached, .refusal]
         }
     }
+
+    /// Returns the fallbacks that give only an import, for a name that upstream may not know.
+    func importSources(after verdict: Verdict, asNode: Bool) -> [FallbackSource] {
+        guard verdict == .missing || verdict == .refused,
+            !fallbackSources(after: verdict, asNode: asNode).isEmpty
+        else { return [] }
+        return fallbackSources(after: .missing, asNode: asNode)
+    }
 }

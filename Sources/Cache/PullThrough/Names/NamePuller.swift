@@ -29,20 +29,31 @@ package final class NamePuller: Sendable {
         }
     }
 
+    /// Which earlier responses a request to upstream may use.
+    enum Urgency {
+        /// Those that are still fresh.
+        case usual
+        /// None of this node's.
+        case refresh
+        /// None of this node's or of a parent's.
+        case current
+    }
+
     /// The key by which concurrent requests share one upstream request.
     private struct Query: Hashable {
         let name: ReferenceName
         let requester: UpstreamIdentity
         /// The value of `UpstreamWaits.generation`, or nil while upstream is silent.
         let generation: Int?
+        let isCurrent: Bool
     }
 
-    private struct Reply: Sendable {
+    struct Reply: Sendable {
         let result: Result<NamedContent, FetchFailure>
         let requester: UpstreamIdentity
     }
 
-    /// Replaces `Settings.timeout` for `Revalidation.strict`, as long as upstream answers probes.
+    /// Replaces `Settings.timeout` for `Revalidation.strict` and `Urgency.current`, as long as upstream answers probes.
     private static let extendedTimeout = Duration.seconds(15)
 
     let coordinator: FetchCoordinator
@@ -74,6 +85,7 @@ package final class NamePuller: Sendable {
         _ resource: some NamedResource, cached: NamedContent?, mayAsk: Bool = true, isRefresh: Bool = false
     ) async -> NamedResult {
         var plan = plan(resource, cached)
+        let urgency: Urgency = isRefresh ? .refresh : .usual
         if isRefresh {
             misses.forget(resource.name)
             plan.cached?.expire()
@@ -81,8 +93,8 @@ package final class NamePuller: Sendable {
         let isSlow = isSlow(resource) || cached != nil && resource.isSilent
         let step = plan.step(mayAsk: mayAsk, isSlow: isSlow)
         if step == .ask {
-            guard cached != nil else { return await answerUncached(resource, plan, isRefresh: isRefresh) }
-            return await answer(resource, cached, plan, await askSoon(resource, isRefresh: isRefresh))
+            guard cached != nil else { return await answerUncached(resource, plan, urgency: urgency) }
+            return await answer(resource, cached, plan, await askSoon(resource, urgency: urgency))
         }
         if step == .serveAndAsk { askInBackground(resource) }
         guard let cached else { return .failed(.notCached) }
@@ -98,7 +110,7 @@ package final class NamePuller: Sendable {
     }
 
     /// Waits for upstream, unless it is down or slow and the peers or other cached content have an answer.
-    private func answerUncached(_ resource: some NamedResource, _ plan: NamePlan, isRefresh: Bool) async
+    private func answerUncached(_ resource: some NamedResource, _ plan: NamePlan, urgency: Urgency) async
         -> NamedResult
     {
         let upstream = Upstream.displayName(resource.upstream)
@@ -114,7 +126,7 @@ package final class NamePuller: Sendable {
             return answer
         }
         let asked = OneShot<Reply>()
-        RequestChain.detached { asked.fulfil(await self.ask(resource, isRefresh: isRefresh)) }
+        RequestChain.detached { asked.fulfil(await self.ask(resource, urgency: urgency)) }
         if await isOverdue(resource, asked),
             let answer = await substitute(
                 for: resource, nil, from: sources, "\(upstream) is not responding", &suspected)
@@ -179,7 +191,7 @@ package final class NamePuller: Sendable {
         return .failed(failure)
     }
 
-    private func plan(_ resource: some NamedResource, _ cached: NamedContent?) -> NamePlan {
+    func plan(_ resource: some NamedResource, _ cached: NamedContent?) -> NamePlan {
         NamePlan(
             cached: cached.map { cached in
                 var entry = NamePlan.Cached(
@@ -240,14 +252,14 @@ package final class NamePuller: Sendable {
 
     /// Returns upstream's reply if it arrives within the timeout. A later reply is cached for the next
     /// request.
-    private func askSoon(_ resource: some NamedResource, isRefresh: Bool) async -> Reply {
+    func askSoon(_ resource: some NamedResource, urgency: Urgency) async -> Reply {
         // Fulfilled with nil if upstream is unresponsive.
         let reply = OneShot<Reply?>()
-        RequestChain.detached { reply.fulfil(await self.ask(resource, isRefresh: isRefresh)) }
+        RequestChain.detached { reply.fulfil(await self.ask(resource, urgency: urgency)) }
         let (upstream, start) = (resource.upstream, clock.now)
         let watching = Task { if await fallsSilent(resource, since: start) { reply.fulfil(nil) } }
         defer { watching.cancel() }
-        let isStrict = resource.revalidation == .strict
+        let isStrict = resource.revalidation == .strict || urgency == .current
         var waited = isStrict ? Self.extendedTimeout : settings.timeout
         do {
             if let said = try await reply.value(until: clock.now + waited, clock: clock) {
@@ -270,20 +282,25 @@ package final class NamePuller: Sendable {
     }
 
     @discardableResult
-    private func ask(_ resource: some NamedResource, isRefresh: Bool = false) async -> Reply {
+    private func ask(_ resource: some NamedResource, urgency: Urgency = .usual) async -> Reply {
+        let isCurrent = urgency == .current
+        if isCurrent { misses.forget(resource.name) }
         var requester = await resource.requester()
         while true {
             let generation = resource.isSilent ? nil : waits.generation(of: resource.upstream)
-            let question = Query(name: resource.name, requester: requester, generation: generation)
+            let question = Query(
+                name: resource.name, requester: requester, generation: generation, isCurrent: isCurrent)
             let result: Result<NamedContent, FetchFailure>
             do {
                 let fetch = RequestChain.carrying { [requester] in
                     await ActiveLeases.during {
-                        await self.fetch(resource, as: requester, isRefresh: isRefresh)
+                        await CurrentLookup.$isActive.withValue(isCurrent) {
+                            await self.fetch(resource, as: requester, isRefresh: urgency != .usual)
+                        }
                     }
                 }
                 var (answer, joined) = try await questions.run(question, fetch)
-                if joined, resource.revalidation != .whenExpired {
+                if joined, isCurrent || resource.revalidation != .whenExpired {
                     // The shared request may predate a push that this client has seen; the next one cannot.
                     switch answer {
                     case .failure(let failure) where resource.verdict(of: failure) != .missing: break

@@ -100,6 +100,7 @@ package final class TunnelTransport: UpstreamTransport {
         guard let network else { throw .unreachable(upstream: name, reason: "this node is not in a cluster") }
         var fields: [TunneledRequest.Field] = []
         if !request.accept.isEmpty { fields.append(.init("Accept", request.accept.joined(separator: ", "))) }
+        if request.needsCurrent { fields += CurrentLookup.headers.map { TunneledRequest.Field($0.0, $0.1) } }
         if let via = request.via { fields.append(.init("Via", via)) }
         if let beginning { fields.append(.init("If-Range", beginning)) }
         if offset > 0, request.span?.end == nil { fields.append(.init("Range", "bytes=\(offset)-")) }

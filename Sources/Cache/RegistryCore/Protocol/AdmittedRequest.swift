@@ -42,6 +42,9 @@ package struct AdmittedRequest: Sendable {
         }
     }
 
+    /// Whether only the registry may answer for a tag or a list. A hosted registry has no upstream to ask.
+    package var needsCurrent: Bool { upstream.hosted == nil && request.needsCurrent }
+
     /// Returns the error for a failed fetch when no cached content can be served instead.
     package func error(_ failure: FetchFailure) -> RegistryError {
         let kind: RegistryFailures.Wanted.Kind =
@@ -52,10 +55,14 @@ package struct AdmittedRequest: Sendable {
             }
         // Clients check whether a tag exists before they push it, even while the registry is unreachable.
         let isBeforePush = upstream.push != nil && request.method == .head
-        var error = RegistryFailures.answer(
-            failure,
-            .init(kind: kind, name: target.subject, isMirrored: asked.namespace != nil || isBeforePush),
-            refusal: loginError)
+        let wanted = RegistryFailures.Wanted(
+            kind: kind, name: target.subject, isMirrored: asked.namespace != nil || isBeforePush)
+        var error = RegistryFailures.answer(failure, wanted, refusal: loginError)
+        if needsCurrent, !failure.isVerdict {
+            let pause = error.detail["pause"]
+            error = RegistryFailures.unconfirmed(failure, wanted)
+            error.detail["pause"] = pause
+        }
         if failure.isOutsideScope { error.detail[ScopeRefusal.detailKey] = "\(repository)" }
         if failure.needsAuthentication, !failure.isDenialOfParent,
             case .upstream(.refused(let response)) = failure
@@ -75,6 +82,7 @@ package struct AdmittedRequest: Sendable {
             said.authenticated
             ? "\(said.upstreamName) rejected this node's credentials for \(repository) (\(said.status); see \(location))"
             : "\(said.upstreamName) requires credentials for \(repository), and this node has none (see \(location))"
+        if needsCurrent { return .denied("\(message); set valid ones there, and run edgenode reload") }
         return RegistryError(error.status, error.code, message, headers: error.headers)
     }
 

@@ -71,6 +71,13 @@ enum RegistryFailures {
         }
     }
 
+    /// Returns the error for a `CurrentLookup` about which the registry has given no verdict. Its sender must be able to
+    /// tell a refusal from an outage, and the content may well be cached.
+    static func unconfirmed(_ failure: FetchFailure, _ wanted: Wanted) -> RegistryError {
+        if let refusal = failure.explainedRefusal { return .denied(refusal) }
+        return unserved(wanted, .serviceUnavailable, .unavailable, "\(failure)")
+    }
+
     private static func denial(ofParent response: UpstreamErrorResponse) -> RegistryError {
         let reason = "\(response.upstreamName) responded: \(response.words)"
         return PolicyDenial.isStated(in: response.body) ? .deniedByPolicy(reason) : .denied(reason)

@@ -158,7 +158,7 @@ package actor ImageKeeper {
         -> ImageReference
     {
         do {
-            return try await prefetcher.resolve(image, revalidates: false).0
+            return try await prefetcher.resolve(image, revalidates: false)
         } catch let error as ContentFailure
             where watcher != nil && [.unauthorized, .denied].contains(error.kind)
         {
@@ -167,7 +167,7 @@ package actor ImageKeeper {
                 let found = try? await prefetcher.resolve(
                     prefetcher.directory.image(parsing: running), revalidates: false)
             {
-                return found.0
+                return found
             }
             let registry = try prefetcher.storedRepository(of: image).registry
             let upstream = try prefetcher.directory.known(registry.text)

@@ -14,18 +14,30 @@ struct DraftResolver {
     private(set) var notes: [String] = []
     /// The images whose tags their registries no longer have, and that keep the digest of an earlier revision.
     private(set) var deletedTags: [String] = []
+    /// Why the draft's names were refused, by name.
+    private(set) var refusals: [String: String] = [:]
 
+    private let current: CurrentContent
     private let prefetcher: Prefetcher
     private let earlier: [(image: Rollout.Image, revision: Int)]
     private var failures: [String] = []
     /// By the name that was resolved.
     private var images: [String: Rollout.Image] = [:]
 
-    /// - Parameter earlier: the revisions that the head office holds, in the order in which their digests are reused.
-    init(_ prefetcher: Prefetcher, after earlier: [Rollout]) {
-        self.prefetcher = prefetcher
+    /// - Parameters:
+    ///   - earlier: the revisions that the head office holds, in the order in which their digests are reused.
+    ///   - isStrict: whether an unreachable registry is a failure.
+    init(_ prefetcher: Prefetcher, after earlier: [Rollout] = [], isStrict: Bool = false) {
+        let current = CurrentContent(prefetcher.content, isStrict: isStrict)
+        var asking = prefetcher
+        asking.content = current
+        self.current = current
+        self.prefetcher = asking
         self.earlier = earlier.flatMap { old in old.content.images.map { ($0, old.revision) } }
     }
+
+    /// A message for each name that was resolved from the cache, because its registry is unreachable.
+    var outdated: [String] { current.notes }
 
     mutating func resolve(_ draft: RolloutDraft) async throws -> Rollout.Content {
         // An entry can select many tags.
@@ -33,6 +45,11 @@ struct DraftResolver {
         where failures.count < Self.failureLimit && images.count <= Rollout.imageLimit {
             do { try await add(entry) } catch {
                 try Task.checkCancellation()
+                if let failure = error as? ContentFailure,
+                    failure.kind == .denied || failure.kind == .unauthorized
+                {
+                    refusals[entry.name] = "\(entry.name): \(failure)"
+                }
                 failures.append((entry.location.map { "\($0): " } ?? "") + "\(entry.name): \(error)")
             }
         }
@@ -95,17 +112,22 @@ struct DraftResolver {
     }
 
     private mutating func resolve(_ named: ImageReference) async throws -> Rollout.Image? {
-        let found: (image: ImageReference, warning: String?)
+        let found: ImageReference
         do { found = try await prefetcher.resolve(named, revalidates: true) } catch let failure
             as ContentFailure
         {
             return try reuse(named, after: failure)
         }
-        if found.warning != nil { notes.append("\(named) was resolved from the cache and may be outdated") }
-        guard let digest = found.image.digest else { return nil }
-        let link = try await prefetcher.store.peekReference(ReferenceName(prefetcher.pin(of: found.image)))
+        if named.digest == nil, !isHosted(named),
+            try await prefetcher.store.isPinned(ReferenceName(prefetcher.pin(of: named)))
+        {
+            notes.append(
+                "\(named) is pinned on this node, so it does not follow its registry; see edgenode pins")
+        }
+        guard let digest = found.digest else { return nil }
+        let link = try await prefetcher.store.peekReference(ReferenceName(prefetcher.pin(of: found)))
         return Rollout.Image(
-            found.image.repository, tag: found.image.tag, digest: digest, isPrivate: link?.access != .public)
+            found.repository, tag: found.tag, digest: digest, isPrivate: link?.access != .public)
     }
 
     /// Returns the image of an earlier revision if the registry says that the tag does not exist.
@@ -134,10 +156,12 @@ struct DraftResolver {
     private func reusable(in repository: Repository) -> [(image: Rollout.Image, revision: Int)] {
         let name = "\(repository)"
         let held = earlier.filter { $0.image.repository == name }
-        guard let reference = held.first?.image.reference,
-            (try? prefetcher.directory.canonical(reference).upstream.hosted) == nil
-        else { return [] }
+        guard let reference = held.first?.image.reference, !isHosted(reference) else { return [] }
         return held
+    }
+
+    private func isHosted(_ image: ImageReference) -> Bool {
+        (try? prefetcher.directory.canonical(image).upstream.hosted) != nil
     }
 
     /// Throws if no site could get the image for one of the platforms.

@@ -8,6 +8,10 @@ struct ChangeContext: Sendable {
     var author: String?
     /// The revision that must be the newest; 0 if the rollout must not exist.
     var expectedRevision: Int?
+    /// Whether an unreachable registry fails the change, instead of leaving its tags to the cache.
+    var isStrict = false
+    /// Whether the change is a scheduled refresh.
+    var isRefresh = false
     /// Throws if the author may not release this content.
     var authorize: @Sendable (Rollout.Content) async throws -> Void = { _ in }
 }

@@ -7,6 +7,21 @@ import Support
 
 /// The changes that the head office makes by itself: promotions after canaries, and refreshes.
 extension RolloutPublisher {
+    /// A registry's refusal of a rollout's image. The node asks again until it ends.
+    struct Refusal {
+        let problem: Problem
+        let attempts: Int
+        let time: ContinuousClock.Instant
+    }
+
+    /// This many failed refreshes in a row are a problem. With their pauses, they take about ten minutes.
+    private static let failureLimit = 8
+
+    /// The pause doubles from five seconds to ten minutes.
+    private static func pause(afterFailures count: Int) -> Duration {
+        .seconds(min(5 << min(count - 1, 7), 600))
+    }
+
     private nonisolated var now: ContinuousClock.Instant { environment.clock.now }
 
     func promoteCanaries(_ status: @Sendable () -> FleetStatus) async {
@@ -29,7 +44,11 @@ extension RolloutPublisher {
 
     private func isRefreshDue(_ name: String) -> Bool {
         guard let seconds = records[name]?.draft.refreshSeconds, own(name) != nil else { return false }
-        if let last = refreshed[name] { return now - last >= .seconds(seconds) }
+        if let last = refreshed[name] {
+            let interval = Duration.seconds(seconds)
+            let retry = failedRefreshes[name].map { Self.pause(afterFailures: $0) }
+            return now - last >= min(interval, retry ?? interval)
+        }
         // The first refresh waits until each known site has reported since the start, or has had time to.
         return table.value.rows.values.allSatisfy {
             $0.received >= started.milliseconds
@@ -53,12 +72,46 @@ extension RolloutPublisher {
             return
         }
         do {
-            let change = try await publish(name, draft, ChangeContext(author: "refresh"))
+            let change = try await publish(name, draft, ChangeContext(author: "refresh", isRefresh: true))
+            guard failedRefreshes[name] == nil else { return }
             refreshProblems[name] = change.deletedTags.map {
                 Problem(.rolloutTagDeleted, subject: name, ["images": $0.abbreviatedList(limit: 5)])
             }
         } catch {
-            refreshProblems[name] = Problem(.rolloutRefreshFailed, subject: name, ["reason": "\(error)"])
+            noteFailedRefresh(of: name, "\(error)")
+        }
+    }
+
+    func noteFailedRefresh(of name: String, _ reason: String) {
+        let count = failedRefreshes[name, default: 0] + 1
+        failedRefreshes[name] = count
+        guard count >= Self.failureLimit else { return }
+        refreshProblems[name] = Problem(.rolloutRefreshFailed, subject: name, ["reason": reason])
+    }
+
+    /// Only the names that the rollout already has count, because registries also refuse misspelled ones.
+    /// - Parameter reasons: the refusals of a draft's names.
+    /// - Returns: whether one counts.
+    @discardableResult
+    func noteRefusal(of name: String, among reasons: [String: String]) -> Bool {
+        guard let reason = records[name]?.draft.images.compactMap({ reasons[$0.name] }).first else {
+            return false
+        }
+        refusals[name] = Refusal(
+            problem: Problem(.rolloutImageRefused, subject: name, ["reason": reason]),
+            attempts: (refusals[name]?.attempts ?? 0) + 1, time: now)
+        return true
+    }
+
+    /// Asks again for the images that were refused, so that the problem ends with its cause. Creates no revision.
+    func checkRefusals() async {
+        for (name, refusal) in refusals
+        where now - refusal.time >= Self.pause(afterFailures: refusal.attempts) {
+            var resolver = DraftResolver(environment.prefetcher)
+            if let draft = records[name]?.draft { _ = try? await resolver.resolve(draft) }
+            // A command may have succeeded in the meantime.
+            guard refusals[name] != nil else { continue }
+            if !noteRefusal(of: name, among: resolver.refusals) { refusals[name] = nil }
         }
     }
 }

@@ -16,6 +16,15 @@ actor RolloutPublisher {
         didSet { logger.problems.set(refreshProblems.values.mostSevereFirst, for: .site("rollout refresh")) }
     }
     var refreshed: [String: ContinuousClock.Instant] = [:]
+    /// The number of refreshes in a row that have failed, or could not ask a registry.
+    var failedRefreshes: [String: Int] = [:]
+    /// The rollouts whose images a command was refused.
+    var refusals: [String: Refusal] = [:] {
+        didSet {
+            logger.problems.set(
+                refusals.values.map(\.problem).mostSevereFirst, for: .site("rollout refusals"))
+        }
+    }
     /// Access checks read the records on the event loop.
     nonisolated let savedRecords = Watched<[String: PublishedRollout]>([:])
     nonisolated let trials = Watched(CanaryTrials())
@@ -93,7 +102,8 @@ actor RolloutPublisher {
     func preview(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws
         -> RolloutChange
     {
-        let (plan, change) = try await lock.locked { @Sendable in try await self.prepare(name, draft, context)
+        let (plan, change, _) = try await lock.locked { @Sendable in
+            try await self.prepare(name, draft, context)
         }
         var result = try RolloutChange(
             change, of: plan, draft: draft, author: context.author, environment.prefetcher)
@@ -111,18 +121,24 @@ actor RolloutPublisher {
     func publish(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws
         -> RolloutChange
     {
-        let (plan, change) = try await prepare(name, draft, context)
+        let (plan, change, outdated) = try await prepare(name, draft, context)
         let prefetcher = environment.prefetcher
         let content = try (change.list ?? plan.existing()).content
         await prefetcher.fetchAttachments(of: content.imageReferences, scope: .rootAttachments)
-        refreshed[name] = environment.clock.now
-        if change.deletedTags.isEmpty { refreshProblems[name] = nil }
         try await commit(change, to: name)
+        refreshed[name] = environment.clock.now
+        refusals[name] = nil
+        if let reason = outdated.first, draft.refreshSeconds != nil {
+            noteFailedRefresh(of: name, reason)
+        } else if failedRefreshes.removeValue(forKey: name) != nil || change.deletedTags.isEmpty {
+            refreshProblems[name] = nil
+        }
         return try RolloutChange(change, of: plan, draft: draft, author: context.author, prefetcher)
     }
 
+    /// - Returns: also the notes about names that were resolved from the cache.
     private func prepare(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws
-        -> (HeadOfficePlan, HeadOfficePlan.Change)
+        -> (HeadOfficePlan, HeadOfficePlan.Change, outdated: [String])
     {
         try plan(for: name).require(revision: context.expectedRevision)
         if let last = lists[name], last.signer != key.id, !last.rollout.removed {
@@ -141,15 +157,19 @@ actor RolloutPublisher {
             throw CommandFailure(.usage, "a rollout needs a target, and a refresh interval must be positive")
         }
         let held = own(name).map { StockPlan.revisions(of: $0, records[name]) } ?? []
-        var resolver = DraftResolver(environment.prefetcher, after: held)
-        let content = try await resolver.resolve(draft)
+        var resolver = DraftResolver(environment.prefetcher, after: held, isStrict: context.isStrict)
+        let content: Rollout.Content
+        do { content = try await resolver.resolve(draft) } catch {
+            if !context.isRefresh { noteRefusal(of: name, among: resolver.refusals) }
+            throw error
+        }
         try await context.authorize(content)
         // Sites may have reported a lost list in the meantime.
         let plan = plan(for: name)
         var change = try plan.create(draft, resolvedTo: content, author: context.author)
-        change.notes = resolver.notes + change.notes
+        change.notes = resolver.notes + resolver.outdated + change.notes
         change.deletedTags = resolver.deletedTags
-        return (plan, namingWinners(change, of: plan))
+        return (plan, namingWinners(change, of: plan), resolver.outdated)
     }
 
     func rollBack(_ name: String, to revision: Int?, _ context: ChangeContext) async throws -> RolloutChange {
@@ -246,7 +266,11 @@ actor RolloutPublisher {
         next[name] = record
         try await file.save(json: next)
         savedRecords.update { [next] in $0 = next }
-        if record?.draft.refreshSeconds == nil { refreshProblems[name] = nil }
+        if record == nil { refusals[name] = nil }
+        if record?.draft.refreshSeconds == nil {
+            refreshProblems[name] = nil
+            failedRefreshes[name] = nil
+        }
     }
 
     /// Holds the content of all rollouts again, because the store may have been replaced.

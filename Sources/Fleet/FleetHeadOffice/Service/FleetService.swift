@@ -115,6 +115,7 @@ package final class FleetService: Sendable {
             group.addTask { await self.everySecond { await self.publisher.promoteCanaries { self.status } } }
             group.addTask {
                 await self.everySecond {
+                    await self.publisher.checkRefusals()
                     guard await self.publisher.hasDueRefresh, await self.replicator.runsRefreshes else {
                         return
                     }

@@ -9,8 +9,13 @@ package struct RolloutRequest<Argument: Sendable>: Sendable {
     package let argument: Argument
     /// The revision that must be the newest; 0 if the rollout must not exist.
     package let expectedRevision: Int?
+    /// For a draft: whether an unreachable registry fails the request.
+    let isStrict: Bool
 
-    package init(_ name: String, _ argument: Argument, ifRevision expectedRevision: Int? = nil) {
+    package init(
+        _ name: String, _ argument: Argument, ifRevision expectedRevision: Int? = nil, isStrict: Bool = false
+    ) {
+        self.isStrict = isStrict
         self.name = name
         self.argument = argument
         self.expectedRevision = expectedRevision
@@ -30,17 +35,29 @@ extension IncomingRequest {
         }
         return number
     }
+
+    fileprivate func isStrict() throws -> Bool {
+        guard let isStrict = Bool(query.values("strict").first ?? "false") else {
+            throw CommandFailure(.usage, "strict must be true or false")
+        }
+        return isStrict
+    }
 }
 
 extension RequestFormat where Input == RolloutRequest<RolloutDraft> {
     static var draft: Self {
         Self(
             uploadLimit: SignedRollout.byteLimit,
-            encode: { $0.outgoing(body: try JSONStyle.snakeCase.encode($0.argument)) },
+            encode: {
+                $0.outgoing(
+                    query: [("strict", $0.isStrict ? "true" : nil)],
+                    body: try JSONStyle.snakeCase.encode($0.argument))
+            },
             decode: { request in
                 let expected = try request.expectedRevision()
+                let isStrict = try request.isStrict()
                 let draft = try RolloutDraft(parsing: await request.body())
-                return Input(request.name, draft, ifRevision: expected)
+                return Input(request.name, draft, ifRevision: expected, isStrict: isStrict)
             })
     }
 }

@@ -143,6 +143,7 @@ package struct RolloutRoutes: Sendable {
         -> ChangeContext
     {
         var context = ChangeContext(author: caller.admission.user, expectedRevision: request.expectedRevision)
+        context.isStrict = request.isStrict
         if caller.admission.role != .admin {
             context.authorize = { try await authorize(caller, content: $0, of: request.name) }
         }
