@@ -71,6 +71,9 @@ struct PullFailure {
         case .unauthorized: return Problem(.pullUnauthorized, subject: name, ["reason": reason])
         case .notFound: return Problem(.pullNotFound, subject: name, ["reason": reason])
         case .invalid where code == .nameInvalid: return Problem(.pullNameInvalid, subject: name)
+        case .unavailable where reason.contains(UpstreamErrorResponse.unknownRegistryNotice):
+            // A parent that does not know the registry answers as in an outage.
+            return Problem(.pullRegistryUnknown, subject: name, ["reason": reason])
         case .invalid, .unavailable, .noSpace, .cancelled:
             return Problem(.pullUnavailable, subject: name, ["reason": reason])
         }
