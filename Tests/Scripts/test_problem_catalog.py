@@ -12,6 +12,13 @@ SEVERITIES = {"event", "warning", "error", "critical", "fatal"}
 PLAIN_LITERAL = re.compile(r'"""\n(?P<long>(?:[^\\]|\\[^(])*?)\n *"""|"(?P<short>(?:[^"\\]|\\[^(])*)"')
 PLACEHOLDER = re.compile(r"\{([a-z]+)(?::[a-z ]+)?\}")
 
+# The node does not watch its configuration, so a remedy that changes a setting must say how the change takes effect.
+CHANGES_SETTING = re.compile(
+    r"(?:set|raise|correct(?: it in)?|add it to) (?:replicas|(?:access|cluster|fleet|go|keep|node|registry|store|upstream|vulndb)\.[a-z_]+)"
+    r"|remove that setting|add (?:an? |the registry as a )\[\["
+)
+APPLIES_SETTING = re.compile("reload|restart|edgenode site config")
+
 
 def end_of_string(text, start):
     quote = '"""' if text.startswith('"""', start) else '"'
@@ -83,6 +90,8 @@ def wording_faults(code):
             yield f"its {label} is not a plain string literal"
         elif re.search("[{}]", text if label == "summary" else PLACEHOLDER.sub("", text)):
             yield f"its {label} has an invalid placeholder"
+        elif label.lower().endswith("remedy") and CHANGES_SETTING.search(text) and not APPLIES_SETTING.search(text):
+            yield f"its {label} changes a setting without a reload or a restart"
 
 
 def declaration_faults(files):
@@ -187,6 +196,7 @@ class Checks(unittest.TestCase):
             ('"free space"', '"free " + space', "its remedy is not a plain string literal"),
             ('"free space"', '"free \\(size)"', "its remedy is not a plain string literal"),
             ('"free space"', '"free {theSize}"', "its remedy has an invalid placeholder"),
+            ('"free space"', '"raise store.capacity"', "its remedy changes a setting without a reload"),
             ('"disk_slow"', '"disk_full"', "disk_full: is declared twice"),
             ('"disk_slow"', '"diskSlow"', "is not in snake case"),
             (", .diskSlow]", "]", "disk_slow: must be listed once"),

@@ -9,8 +9,8 @@ struct DuplicateKeyDetector: Sendable {
     private static let namedFor = Duration.seconds(600)
     private static let alarmPause = Duration.seconds(3600)
     static let remedy =
-        "one machine is a clone of the other; on the clone, stop the node, remove node.key and cluster/ "
-        + "from the data directory, and invite it as a new node"
+        "one machine is a clone of the other; on the clone, stop the node, remove node.key, identity.copy, "
+        + "cluster/ and tls/ from the data directory, and invite it to its zone as a new node"
 
     enum Finding {
         case oneMachine

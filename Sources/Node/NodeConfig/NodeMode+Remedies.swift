@@ -41,7 +41,7 @@ extension NodeMode.Cluster {
     /// How a cloned machine gets a key of its own.
     package var cloneRemedy: String {
         switch self {
-        case .invitation: "remove node.key and cluster/, then invite it again"
+        case .invitation: "remove node.key, identity.copy, cluster/ and tls/, then invite it to its zone"
         case .kubernetes: "remove node.key and cluster/, then delete its pod"
         case .memberList:
             "remove node.key and cluster/, then add its new key to [[cluster.member]] on every member"

@@ -52,7 +52,7 @@ extension ProblemCode {
         "vulndb_outdated", .error,
         summary: "the vulnerability database is too old",
         text: "the vulnerability database is {days} days old, which exceeds vulndb.max_age",
-        remedy: "update the database at its source, or raise vulndb.max_age",
+        remedy: "update the database at its source, or raise vulndb.max_age and reload the node",
         siteRemedy: """
             update the database at its source, or at the head office, run edgenode site config \
             {site:shell} --set vulndb.max_age=DURATION

@@ -19,7 +19,7 @@ extension ProblemCode {
         summary: "a setting has no effect on a client node",
         text:
             "{subject} is ignored, because a client node serves only its own machine, through its site's nodes",
-        remedy: "remove that setting")
+        remedy: "remove that setting, then restart the node")
 
     package static let clientSiteUnreachable = ProblemCode(
         "client_site_unreachable", .warning,

@@ -104,19 +104,19 @@ extension ProblemCode {
         text: "rollout {rollout} lacks the clients' platform {platform} ({reason})",
         remedy: """
             fix that cause, or exclude these devices with an [[access.rule]]; to choose the platforms, set \
-            fleet.platforms
+            fleet.platforms; after a change of the settings, reload the node
             """,
         siteRemedy: """
-            fix that cause, or exclude these devices with an [[access.rule]]; to choose the platforms, run at \
-            the head office: \
-            edgenode site config {site:shell} --set 'fleet.platforms=["PLATFORM", ...]'
+            fix that cause, or exclude these devices with an [[access.rule]] and a reload; to choose the \
+            platforms, run at the head office: edgenode site config {site:shell} --set \
+            'fleet.platforms=["PLATFORM", ...]'
             """)
 
     package static let tooManyPlatforms = ProblemCode(
         "too_many_platforms", .error,
         summary: "clients use more platforms than rollouts fetch",
         text: "clients use more platforms than rollouts fetch, which leave out {platforms}",
-        remedy: "to choose the platforms, set fleet.platforms",
+        remedy: "to choose the platforms, set fleet.platforms and reload the node",
         siteRemedy: """
             to choose the platforms, run at the head office: \
             edgenode site config {site:shell} --set 'fleet.platforms=["PLATFORM", ...]'

@@ -42,9 +42,13 @@ extension ProblemCode {
         "pull_registry_unknown", .warning,
         summary: "clients have asked for a registry or repository that the node does not know",
         text: "{reason}",
-        remedy: "correct the name that the clients use, or add the registry as a [[registry.upstream]]",
+        remedy: """
+            correct the name that the clients use, or add the registry as a [[registry.upstream]] and reload \
+            the node
+            """,
         siteRemedy: """
-            correct the name that the clients use, or add the registry as a [[registry.upstream]] at the head office
+            correct the name that the clients use, or add the registry as a [[registry.upstream]] at the \
+            head office and reload it
             """)
 
     package static let pullNameInvalid = ProblemCode(

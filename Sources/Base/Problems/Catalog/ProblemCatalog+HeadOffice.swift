@@ -309,19 +309,21 @@ extension ProblemCode {
         "failover_tables_differ", .error,
         summary: "the head office nodes host different content",
         text: "sites cannot fail over to {subject}: it hosts other names",
-        remedy: "give both nodes the same registry.hosts, [[registry.hosted]] and [[go.hosted]]")
+        remedy: """
+            give both nodes the same registry.hosts, [[registry.hosted]] and [[go.hosted]], and reload them
+            """)
 
     package static let failoverScopeDiffers = ProblemCode(
         "failover_scope_differs", .error,
         summary: "another head office node lets sites pull more",
         text: "sites cannot fail over to {subject}: it lets sites pull all hosted content",
-        remedy: "set access.site_scope = \"rollouts\" there too")
+        remedy: "set access.site_scope = \"rollouts\" there too, and reload that node")
 
     package static let failoverWithoutReplicas = ProblemCode(
         "failover_without_replicas", .error,
         summary: "hosted content is not replicated between the head office nodes",
         text: "sites cannot fail over to {subject}: hosted content is not replicated",
-        remedy: "set replicas = 2 in the hosted tables of both nodes")
+        remedy: "set replicas = 2 in the hosted tables of both nodes, and reload them")
 }
 
 // MARK: the chart

@@ -139,7 +139,7 @@ extension ProblemCode {
         "require_replicas_without_effect", .warning,
         summary: "require_replicas has no effect",
         text: "{subject}: require_replicas has no effect with replicas = 1",
-        remedy: "raise replicas, or remove require_replicas")
+        remedy: "raise replicas, or remove require_replicas, then reload the node")
 
     package static let replicasWithoutCluster = ProblemCode(
         "replicas_without_cluster", .warning,
@@ -149,10 +149,12 @@ extension ProblemCode {
             only on this node (with require_replicas, every push is refused)
             """,
         remedy: """
-            form one with `edgenode cluster init --role private` or `edgenode join`, or set replicas = 1
+            form one with `edgenode cluster init --start --share-private` and the command that it prints, \
+            join one with `edgenode join --start`, or set replicas = 1 and reload the node
             """,
         siteRemedy: """
-            add a node to the site with a token from edgenode site token {site:shell}, or set replicas = 1
+            add a node to the site with a token from edgenode site token {site:shell}, or set replicas = 1 \
+            and reload the node
             """)
 
     package static let replicasWithoutRole = ProblemCode(
@@ -162,7 +164,10 @@ extension ProblemCode {
             {subject} has replicas = {replicas}, but this node lacks the cluster role `private`, so pushes \
             are stored only on this node (with require_replicas, every push is refused)
             """,
-        remedy: "run `edgenode cluster grant NODE private`, or set replicas = 1")
+        remedy: """
+            run `edgenode cluster grant NODE private` on the node that has the root key, or set replicas = 1 \
+            and reload the node
+            """)
 
     package static let replicasWithoutListedRole = ProblemCode(
         "replicas_without_listed_role", .warning,
@@ -176,21 +181,21 @@ extension ProblemCode {
             """,
         remedy: """
             add it to `roles` of this node's [[cluster.member]] on every member and restart them, or set \
-            replicas = 1
+            replicas = 1 and reload the node
             """,
-        siteRemedy: "set replicas = 1")
+        siteRemedy: "set replicas = 1 and reload the node")
 
     package static let ageLimitOnHostedImages = ProblemCode(
         "age_limit_on_hosted_images", .warning,
         summary: "an age limit matches only hosted images",
         text: "store.max_unused: \"{subject}\" has no effect, because it matches only hosted content",
-        remedy: "use [[registry.hosted.retention]] or expire_untagged instead")
+        remedy: "use [[registry.hosted.retention]] or expire_untagged instead, then reload the node")
 
     package static let ageLimitOnHostedModules = ProblemCode(
         "age_limit_on_hosted_modules", .warning,
         summary: "an age limit matches only hosted modules",
         text: "store.max_unused: \"{subject}\" has no effect, because it matches only hosted content",
-        remedy: "remove the pattern, and delete old versions with `edgenode rm --yes NAME`")
+        remedy: "remove the pattern, reload the node, and delete old versions with `edgenode rm --yes NAME`")
 }
 
 // MARK: space and retention

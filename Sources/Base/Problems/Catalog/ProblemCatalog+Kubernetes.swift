@@ -28,7 +28,10 @@ extension ProblemCode {
         "site_join_failed", .error,
         summary: "the node cannot join its site",
         text: "failed to join the site; retrying: {reason}",
-        remedy: "if the token has expired or was revoked, put a new one from the head office in {subject}")
+        remedy: """
+            if the token has expired, is used up or was revoked, put a new one from the head office in \
+            {subject}
+            """)
 
     package static let siteConfigurationInvalid = ProblemCode(
         "site_configuration_invalid", .error,
@@ -68,7 +71,7 @@ extension ProblemCode {
         "site_setting_ignored", .warning,
         summary: "a setting has no effect at an enrolled site",
         text: "{subject} has no effect, because the head office sets it",
-        remedy: "remove that setting from this node's configuration")
+        remedy: "remove that setting from this node's configuration, then reload the node")
 
     package static let siteReportsDisabled = ProblemCode(
         "site_reports_disabled", .warning,
@@ -91,8 +94,8 @@ extension ProblemCode {
             """,
         remedy: "remove that setting, then reload the node",
         siteRemedy: """
-            if edgenode site show {site:shell} lists that setting at the head office, unset it with \
-            edgenode site config; otherwise remove it on the node
+            if edgenode site show {site:shell} lists that setting at the head office, unset it with edgenode \
+            site config; otherwise remove it on the node, then reload the node
             """)
 
     package static let siteModulesBlocked = ProblemCode(
@@ -101,8 +104,8 @@ extension ProblemCode {
         text: "\"off\" in go.upstreams blocks the head office's modules",
         remedy: "remove that setting, then reload the node",
         siteRemedy: """
-            if edgenode site show {site:shell} lists that setting at the head office, unset it with \
-            edgenode site config; otherwise remove it on the node
+            if edgenode site show {site:shell} lists that setting at the head office, unset it with edgenode \
+            site config; otherwise remove it on the node, then reload the node
             """)
 
     package static let siteRegistryNameTaken = ProblemCode(
@@ -112,7 +115,7 @@ extension ProblemCode {
             this node's own registry {subject} has the name of the head office's, so only the node's own \
             access rules grant its private content
             """,
-        remedy: "rename that registry, or add an [[access.rule]] on this node")
+        remedy: "rename that registry, or add an [[access.rule]] on this node, then reload the node")
 
     package static let siteModulesNeedRule = ProblemCode(
         "site_modules_need_rule", .warning,
@@ -121,7 +124,7 @@ extension ProblemCode {
             this node has a login for a module proxy of its own, so only the node's own access rules grant \
             the head office's modules ({subject})
             """,
-        remedy: "add an [[access.rule]] for them on this node, or remove that login")
+        remedy: "add an [[access.rule]] for them on this node, or remove that login, then reload the node")
 
     package static let sitePrivateContentUnshared = ProblemCode(
         "site_private_content_unshared", .warning,
@@ -162,15 +165,15 @@ extension ProblemCode {
         "cluster_copies_ignored", .warning,
         summary: "cluster.copies has no effect",
         text: "cluster.copies has no effect, because this node is not a member of a cluster",
-        remedy: "create one with `edgenode cluster init --start`, or remove the key")
+        remedy: "create one with `edgenode cluster init --start`, or remove the key and restart the node")
 
     package static let clusterSeedsIgnored = ProblemCode(
         "cluster_seeds_ignored", .error,
         summary: "cluster.seeds has no effect",
         text: "cluster.seeds has no effect, because this node is not a member of a cluster",
         remedy: """
-            run `edgenode cluster init --start` on one machine and the command that it prints on the \
-            others, set cluster.join_token_file, or remove the seeds
+            run `edgenode cluster init --start` on one machine and the command that it prints on the others; \
+            or set cluster.join_token_file or remove the seeds, then restart the node
             """)
 
     package static let joinTokenAwaited = ProblemCode(

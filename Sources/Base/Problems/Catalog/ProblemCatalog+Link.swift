@@ -14,7 +14,10 @@ extension ProblemCode {
         "parent_refuses_login", .error,
         summary: "a parent does not accept the node's login",
         text: "the parent {subject} refuses this node's reports: {reason}",
-        remedy: "set upstream.parent_token_file to a token of the parent that has the role viewer",
+        remedy: """
+            set upstream.parent_token_file to a token of the parent that has the role viewer, then reload \
+            the node
+            """,
         siteRemedy: """
             at the head office, run edgenode fleet, which lists the nodes that it refuses after a restore; \
             a node that was removed must join again with a new token
@@ -40,8 +43,8 @@ extension ProblemCode {
         summary: "a parent has never answered a report",
         text: "the parent {subject} does not take reports, so no rollout arrives from it: {reason}",
         remedy: """
-            upgrade the parent, or let the proxy in front of it pass /api/v1/ on; \
-            if this node needs no rollouts, set fleet.report = false
+            upgrade the parent, or let the proxy in front of it pass /api/v1/ on; if this node needs no \
+            rollouts, set fleet.report = false and reload the node
             """)
 
     package static let reportsThroughNeighbor = ProblemCode(
@@ -79,7 +82,7 @@ extension ProblemCode {
         summary: "a regional parent does not trust the signer of a rollout",
         text: "rollout {subject} is not passed on to this node's sites: the signer is not trusted",
         remedy: """
-            if {signer} is the head office's key, add it to fleet.trusted_keys on this node, \
+            if {signer} is the head office's key, add it to fleet.trusted_keys on this node and reload it, \
             or in a cluster grant it the cluster role rollout
             """)
 

@@ -36,8 +36,8 @@ extension ProblemCode {
         summary: "new content is passed through without caching",
         text: "new content is passed through without caching: {reason}",
         remedy: """
-            if the disk or the store is full, free disk space, remove pins or raise store.capacity; otherwise repair \
-            the disk
+            if the disk or the store is full, free disk space, remove pins, or raise store.capacity and \
+            reload the node; otherwise repair the disk
             """,
         siteRemedy: """
             at the head office, run edgenode site doctor {site:shell} to check the disk; if it is sound and has room, run \
@@ -53,23 +53,30 @@ extension ProblemCode {
             checking their tags
             """,
         remedy: """
-            wait until the registry has recovered, or give the node a login for it in [[registry.upstream]]; to pass \
-            the refusal on to clients, set registry.serve_when_refused = false
+            wait until the registry has recovered. To check tags meanwhile, add a login without private \
+            repositories to its [[registry.upstream]], and an [[access.rule]] that grants the clients \
+            "private" for oci/{subject}/*; to pass the refusal on to clients, set \
+            registry.serve_when_refused = false. After either change, reload the node
             """)
 
     package static let contentUnavailableOffline = ProblemCode(
         "content_unavailable_offline", .warning,
         summary: "images or modules in use cannot be pulled offline",
         text: "content in use cannot be pulled offline: {names}",
-        remedy:
-            "raise store.capacity if the stores are full, and while the upstream is reachable, run {commands}"
+        remedy: """
+            if the stores are full, raise store.capacity and reload the nodes; while the upstream is \
+            reachable, run {commands}
+            """
     )
 
     package static let zoneTooSmall = ProblemCode(
         "zone_too_small", .warning,
         summary: "the zone's stores have no room for the copies of the content in use",
         text: "the zone has no room for {copies} copies of the content in use: {size} have fewer",
-        remedy: "raise store.capacity, and the disk if necessary, by {space} on each of {copies} nodes")
+        remedy: """
+            raise store.capacity, and the disk if necessary, by {space} on each of {copies} nodes, and \
+            reload them
+            """)
 
     // MARK: corrupt content
 
@@ -164,12 +171,14 @@ extension ProblemCode {
         summary: "another machine uses this node's key",
         text: "this node's key is also used by another machine, at {addresses}",
         remedy: """
-            on the cloned machine, stop the node, remove node.key and cluster/ from the data directory, and add it \
-            to the cluster as a new node
+            on the copy, stop the node, and remove node.key, identity.copy, cluster/ and tls/ from the data \
+            directory; then join it with a token from `edgenode cluster invite --zone ZONE`, with the \
+            original's zone and any --role that it has, and start it. The problem ends ten minutes later, or \
+            when this node restarts
             """,
         siteRemedy: """
-            at the head office, run edgenode site token {site:shell}, and then run the printed command on the cloned \
-            machine
+            at the head office, run edgenode site token {site:shell}, and then run the printed command with \
+            --new-key on the copy. The problem ends ten minutes later, or when this node restarts
             """,
         isPublic: true)
 
@@ -178,12 +187,14 @@ extension ProblemCode {
         summary: "two machines use the key of a peer",
         text: "the key {subject} is used by two machines, at {addresses}",
         remedy: """
-            on the cloned machine, stop the node, remove node.key and cluster/ from the data directory, and add it \
-            to the cluster as a new node
+            on the copy, stop the node, and remove node.key, identity.copy, cluster/ and tls/ from the data \
+            directory; then join it with a token from `edgenode cluster invite --zone ZONE`, with the \
+            original's zone and any --role that it has, and start it. The problem ends ten minutes later, or \
+            when this node restarts
             """,
         siteRemedy: """
-            at the head office, run edgenode site token {site:shell}, and then run the printed command on the cloned \
-            machine
+            at the head office, run edgenode site token {site:shell}, and then run the printed command with \
+            --new-key on the copy. The problem ends ten minutes later, or when this node restarts
             """,
         isPublic: true)
 

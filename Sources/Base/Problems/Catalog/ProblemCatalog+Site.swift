@@ -145,7 +145,10 @@ extension ProblemCode {
         "keep_image_missing", .error,
         summary: "an image in use is not stored",
         text: "{subject} is in use but not stored: {reason}",
-        remedy: "the node keeps trying; if the name is wrong, correct it in keep.images or in the workload",
+        remedy: """
+            the node keeps trying; if the name is wrong, correct it in the workload, or in keep.images and \
+            reload the node
+            """,
         siteRemedy: """
             the node keeps trying; if the name is wrong, correct it in the workload, or in keep.images \
             with edgenode site config at the head office
@@ -196,14 +199,14 @@ extension ProblemCode {
         "keep_pause_image_unknown", .error,
         summary: "the pause image is not kept",
         text: "the pause image, without which no pod starts, is not kept because no Node object lists it",
-        remedy: "add it to keep.images",
+        remedy: "add it to keep.images, then reload the node",
         siteRemedy: "add it to keep.images, for example with edgenode site config at the head office")
 
     package static let keepListUnreadable = ProblemCode(
         "keep_list_unreadable", .error,
         summary: "the images of keep.images cannot be listed",
         text: "cannot list the images of keep.images, so none is released: {reason}",
-        remedy: "correct keep.images or the file that it names",
+        remedy: "correct keep.images or the file that it names, then reload the node",
         siteRemedy: """
             correct the file that keep.images names, or the key itself with edgenode site config at the \
             head office
