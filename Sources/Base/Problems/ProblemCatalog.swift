@@ -6,7 +6,8 @@ package enum ProblemCatalog {
     }
 
     package static let sections: [Section] = [
-        node, access, hosting, kubernetes, site, link, clients, localClients, failedPulls, headOffice, fleet,
+        node, machine, access, hosting, kubernetes, site, link, clients, localClients, failedPulls,
+        headOffice, fleet,
         clientNodes,
     ]
 

@@ -40,21 +40,8 @@ struct ConfigCommand: ParsableCommand {
             let configuration = loaded.applying(DistributedLayers())
             try configuration.checkEnrollment()
             try DataDirectory(configuration.node.dataDirectory).becomeOwner()
-            var mistakes = NodeSecrets.mistakes(in: configuration)
-            func look(_ body: () throws(CommandFailure) -> Void) {
-                do throws(CommandFailure) { try body() } catch { mistakes.append(error) }
-            }
-            look { () throws(CommandFailure) in
-                try Self.check("tls") { try (configuration.servedTLS ?? configuration.tls)?.check() }
-            }
-            look { () throws(CommandFailure) in try Self.checkCertificates(configuration) }
-            look { () throws(CommandFailure) in
-                let mode = configuration.mode.cluster
-                guard let list = mode.list else { return }
-                let subject = if case .site = mode { "the site's cluster" } else { "cluster.secret_file" }
-                try Self.check(subject) { _ = try mode.readSecret(of: list) }
-            }
-            mistakes += Self.checkSources(configuration)
+            let mistakes =
+                ConfigurationChecks.fileFailures(in: configuration) + Self.checkSources(configuration)
             if let first = mistakes.first {
                 throw CommandFailure(first.status, mistakes.map(\.message).joined(separator: "\n"))
             }
@@ -86,25 +73,6 @@ struct ConfigCommand: ParsableCommand {
                 }
                 warn("\(key): \(failure)")
                 return nil
-            }
-        }
-
-        private static func check(_ key: String, _ body: () throws -> Void) throws(CommandFailure) {
-            do { try body() } catch { throw CommandFailure(.configuration, "\(key): \(error)") }
-        }
-
-        /// Loads the CA certificates that verify upstreams, and the client certificates that the node
-        /// presents to them.
-        private static func checkCertificates(_ configuration: NodeConfiguration) throws(CommandFailure) {
-            var key = "upstream.ca_files"
-            do throws(UpstreamClientError) {
-                _ = try UpstreamTLS(caFiles: configuration.upstream.caFiles)
-                for registry in configuration.registryUpstreams([:]) {
-                    key = "registry.upstream \(registry.host)"
-                    _ = try registry.locations()
-                }
-            } catch {
-                throw CommandFailure(.configuration, "\(key): \(error)")
             }
         }
     }

@@ -32,7 +32,7 @@ struct DoctorCommand: AsyncParsableCommand {
         try folder.becomeOwner(permanently: true)
         if access(folder.path, R_OK | X_OK) != 0, errno == EACCES {
             return try show([
-                Doctor.finding(forConfiguration: file),
+                ConfigurationChecks.valid(file),
                 .bad(
                     "permissions",
                     "this user may not read \(folder.path), so the node, its key and its cluster were not checked",
@@ -63,8 +63,7 @@ struct DoctorCommand: AsyncParsableCommand {
         )
         let doctor = Doctor(configuration: configuration, saved: configuration, file: file, running: runFile)
         try show(
-            [Doctor.finding(forConfiguration: file)] + (try await doctor.findings(offline: offline))
-                + findings)
+            try await doctor.findings(after: ConfigurationChecks.valid(file), offline: offline) + findings)
     }
 
     private func ask(_ client: NodeClient) async throws -> AdminProtocol.DoctorReply {

@@ -21,12 +21,14 @@ struct Doctor: Sendable {
     /// How to reach the running node. It is nil if there is none, and a failure if its run file is unreadable.
     let running: Result<RunFile?, CommandFailure>
 
-    /// - Parameter offline: whether to skip the upstream checks.
-    func findings(offline: Bool) async throws -> [Finding] {
+    /// - Parameters:
+    ///   - first: the finding about the configuration.
+    ///   - offline: whether to skip the upstream checks.
+    func findings(after first: Finding, offline: Bool) async throws -> [Finding] {
         let served = await served()
         let (local, key) = try await DataDirectory.threads.get().run { localFindings(served: served) }
         let (ofNode, status) = await node(ClusterChecks(configuration: saved, key: key))
-        var findings = local + ofNode
+        var findings = [first] + local + ofNode
         if !offline {
             findings += await SiteChecks(configuration).login()
             findings += await UpstreamChecks.findings(configuration, version: Version.text)
@@ -37,16 +39,10 @@ struct Doctor: Sendable {
         return findings + ProblemFindings.findings(status, besides: findings, site: site)
     }
 
-    static func finding(forConfiguration file: String?) -> Finding {
-        .good("configuration", file ?? "no file; using the defaults")
-    }
-
     /// Blocks.
     private func localFindings(served: ServedCertificate?) -> ([Finding], NodeKey?) {
-        let machine = MachineChecks(configuration: configuration)
-        let (key, keyFindings) = machine.key()
-        var findings = machine.disk() + keyFindings
-        findings += machine.clock(served: served) + machine.git()
+        let (key, ofMachine) = MachineChecks(configuration: configuration).all(served: served)
+        var findings = ofMachine
         findings += ClusterChecks(configuration: saved, key: key).papers() + SiteChecks(saved).local
         findings += LegacyClientChecks.findings(saved)
         let dropIns = file.flatMap { ConfigurationFile.dropInDirectory(of: $0) }

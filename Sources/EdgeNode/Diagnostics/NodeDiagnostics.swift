@@ -1,5 +1,7 @@
 import FleetModel
 import FoundationEssentials
+import Logging
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
@@ -16,18 +18,21 @@ final class NodeDiagnostics: Sendable {
         let problems: ProblemRegistry
         /// The main configuration file.
         let file: String?
-        /// Reads the configuration from disk. Blocks.
-        let reading: (@Sendable () throws -> NodeConfiguration)?
         /// Returns nil after the node has stopped.
-        let active: @Sendable () -> (configuration: NodeConfiguration, secrets: NodeSecrets)?
+        let active: PeriodicChecks.Active
     }
 
+    let periodic = PeriodicChecks()
     private let source = Mutex<Source?>(nil)
     private let runFile = Mutex<RunFile?>(nil)
     /// The checks read the whole index and probe every peer, so only one run takes place at a time.
     private let checking = AsyncMutex()
 
-    func connect(_ source: Source) { self.source.withLock { $0 = source } }
+    func connect(_ source: Source, cluster: ClusterRuntime?, logger: Logger) {
+        self.source.withLock { $0 = source }
+        periodic.watch(file: source.file, cluster: cluster, active: source.active, logger: logger)
+    }
+
     func connect(_ runFile: RunFile) { self.runFile.withLock { $0 = runFile } }
 
     var adminHandler: OperatorHandler {
@@ -72,39 +77,15 @@ final class NodeDiagnostics: Sendable {
         guard let source = source.withLock({ $0 }), let runFile = runFile.withLock({ $0 }),
             let active = source.active()
         else { return nil }
-        let (saved, first) = await Self.checkFiles(of: source, against: active.configuration)
+        // The node's problems must be as recent as the findings.
+        periodic.markOutdated()
+        let (saved, first) = try await DataDirectory.threads.get().run {
+            ConfigurationChecks.compare(source.file, with: active.configuration)
+        }
         let doctor = Doctor(
             configuration: active.configuration, saved: saved, file: source.file, running: .success(runFile))
-        let findings = try await checking.locked { try await doctor.findings(offline: offline) }
+        let findings = try await checking.locked { try await doctor.findings(after: first, offline: offline) }
         return AdminProtocol.DoctorReply(
-            findings: [first] + findings, proxies: active.secrets.proxies.map { "\($0.origin)" })
-    }
-
-    /// Returns the configuration on disk, and whether it is valid and active.
-    private static func checkFiles(of source: Source, against active: NodeConfiguration) async
-        -> (NodeConfiguration, Finding)
-    {
-        guard let reading = source.reading else {
-            return (active, Doctor.finding(forConfiguration: source.file))
-        }
-        do {
-            var saved = try await NodeSecrets.threads.get().run {
-                try reading().applying(active.distributed.layers)
-            }
-            _ = saved.limits.fitOpenFiles()
-            let (_, report) = saved.reloaded(from: active)
-            let changed = report.taken + report.needRestart
-            guard !changed.isEmpty else { return (saved, Doctor.finding(forConfiguration: source.file)) }
-            let finding = Finding.warning(
-                "configuration",
-                "the node has not applied the changes to \(abridged(changed, to: 5)), so they were not checked",
-                report.needRestart.isEmpty ? "run edgenode reload" : "restart the node")
-            return (saved, finding)
-        } catch {
-            return (
-                active,
-                .bad("configuration", "\(error)", "correct it before the node restarts, or it will not start")
-            )
-        }
+            findings: findings, proxies: active.secrets.proxies.map { "\($0.origin)" })
     }
 }

@@ -11,7 +11,9 @@ enum ProblemFindings {
     ///   - site: the site of an enrolled node.
     static func findings(_ status: NodeStatus, besides own: [Finding], site: String?) -> [Finding] {
         let problems = status.listedProblems.map(finding).filter { finding in
-            let isRepeated = own.contains { $0.code == finding.code && $0.verdict == finding.verdict }
+            let isRepeated = own.contains {
+                $0.code == finding.code && [finding.verdict, .bad].contains($0.verdict)
+            }
             return finding.code == nil || !isRepeated
         }
         return problems + status.pastAlarms.map { finding(for: $0, site: site) }

@@ -50,7 +50,7 @@ package final class Node: Sendable {
 
     /// Opens the store, starts serving and writes the run file. No upstream has to be reachable.
     /// - Parameters:
-    ///   - file: the main configuration file, for `doctor`.
+    ///   - file: the main configuration file, for the checks.
     ///   - reading: rereads the configuration for `reload`.
     ///   - joinFailure: why the node could not save a cluster membership before it restarted itself.
     ///   - progress: called every second with the current step if the store is slow to open. Cancelling the
@@ -132,8 +132,9 @@ package final class Node: Sendable {
                 settings: settings)
             parts.persistent.diagnostics.connect(
                 NodeDiagnostics.Source(
-                    log: output.recent, problems: output.problems, file: file, reading: reading,
-                    active: { [weak parts] in parts.map { ($0.configuration, $0.secrets) } }))
+                    log: output.recent, problems: output.problems, file: file,
+                    active: { [weak parts] in parts.map { ($0.configuration, $0.secrets) } }),
+                cluster: cluster, logger: logger)
             return try await serve(parts, reloader, restarts, configuration, folder: folder, repair: repair)
         } catch {
             await parts.close()

@@ -59,6 +59,7 @@ package struct RunnerService: Sendable {
             throw CommandFailure(
                 .usage, "\(QuotedText(name)) is not a rollout's name; see edgenode rollout list")
         }
+        if [.poll, .report].contains(request.action) { ledger.deadlines.noteRunner(of: name) }
         let changed: Bool
         switch request.action {
         case .poll: changed = try await register(name, isIdle: request.isIdle == true)
@@ -139,7 +140,10 @@ package struct RunnerService: Sendable {
     private func finish(_ request: Request) async throws -> Bool {
         let (id, status) = try validated(request)
         let target = ledger.target(of: request.name)
-        return try await ledger.update(request.name) { $0?.finish(status, of: id, target) }
+        return try await ledger.update(request.name) { record in
+            record?.finish(status, of: id, target)
+            if status.isPostponed { record?.notePostponement(at: reporter.clock.agreedSeconds) }
+        }
     }
 
     private func retry(_ name: String) async throws -> Reply {

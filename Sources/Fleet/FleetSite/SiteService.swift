@@ -217,6 +217,9 @@ package final class SiteService: Sendable {
         logger.problems.watch(.site("rollouts")) { [weak self] in
             self?.progress.flatMap { name, progress in progress.otherProblems(of: name) } ?? []
         }
+        logger.problems.watch(.site("runners")) { [weak reporter] in
+            reporter.map { $0.runs.deadlines.problems(in: $0.runs, clock: $0.clock) } ?? []
+        }
         logger.problems.watch(.site("active revisions")) { [weak self] in self?.faults ?? [] }
         logger.problems.watch(.site("time zone")) { [weak self] in
             guard let self, hasWindows, let zone = environment.value.timeZone,

@@ -75,13 +75,7 @@ package struct SiteNodeWatcher: Sendable {
 
     private func report(_ selection: SiteNodeSelection) {
         let site = selection.enrollment?.profile.site ?? ""
-        let problem: Problem? =
-            switch selection.status {
-            case .unreachable(let reason): Problem(.clientSiteUnreachable, subject: site, ["reason": reason])
-            case .removed: Problem(.clientNodeRemoved, subject: site)
-            case .unknown, .connected: nil
-            }
-        logger.problems.set(problem, for: Self.statusSource)
+        logger.problems.set(selection.status.problem(at: site), for: Self.statusSource)
     }
 
     /// Returns whether the profile is saved and active.
@@ -99,6 +93,16 @@ package struct SiteNodeWatcher: Sendable {
                     Problem(.clientProfileUnsaved, ["reason": "\(error)"]), for: Self.saveSource)
             }
             return false
+        }
+    }
+}
+
+extension SiteNodeSelection.Status {
+    package func problem(at site: String) -> Problem? {
+        switch self {
+        case .unreachable(let reason): Problem(.clientSiteUnreachable, subject: site, ["reason": reason])
+        case .removed: Problem(.clientNodeRemoved, subject: site)
+        case .unknown, .connected: nil
         }
     }
 }

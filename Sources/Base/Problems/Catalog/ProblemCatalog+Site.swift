@@ -3,6 +3,7 @@ extension ProblemCatalog {
         title: "Rollouts and kept images",
         codes: [
             .rolloutFailed, .activeRevisionFaulty, .rollbackTargetIncomplete, .rolloutRunFailed,
+            .runnerStopped, .rolloutNotRun, .rolloutPostponed,
             .rolloutSettingsFailed, .timeZoneUnknown, .deltasLackSpace,
             .deltasLackMemory, .deltasLackEncoder, .deltasLackBase, .deltasQueueFull, .deltasFailed,
             .rolloutListCorrupt, .rolloutRecordsCorrupt, .runRecordsCorrupt, .keepImageMissing,
@@ -47,6 +48,33 @@ extension ProblemCode {
         remedy: """
             see the program's output on the site's page at the head office, and release a revision that \
             works; to start the program again, run edgenode rollout run {subject:shell} --retry
+            """)
+
+    package static let runnerStopped = ProblemCode(
+        "runner_stopped", .warning,
+        summary: "a rollout's runner has stopped",
+        text: "rollout {subject}: the runner has stopped, so the next revision will not run",
+        remedy: """
+            on that machine, run systemctl restart edgenode-run@{subject:shell}; if it no longer needs a runner, \
+            run edgenode rollout run {subject:shell} --retire
+            """)
+
+    package static let rolloutNotRun = ProblemCode(
+        "rollout_not_run", .error,
+        summary: "the active revision of a rollout does not run, because its runner has stopped",
+        text: "rollout {subject}: the runner has stopped, so the active revision has not run",
+        remedy: """
+            on that machine, run systemctl restart edgenode-run@{subject:shell}; if it no longer needs a runner, \
+            run edgenode rollout run {subject:shell} --retire
+            """)
+
+    package static let rolloutPostponed = ProblemCode(
+        "rollout_postponed", .error,
+        summary: "a rollout's program keeps postponing",
+        text: "rollout {subject}: the program has been postponing for more than three days",
+        remedy: """
+            remove the cause, which journalctl -u edgenode-run@{subject:shell} shows on that machine; the runner \
+            tries again by itself
             """)
 
     package static let rolloutSettingsFailed = ProblemCode(

@@ -19,6 +19,12 @@ package struct Finding: Codable, Equatable, Sendable {
     package var remedy: String?
     /// The code of the problem that the finding reports, if the catalog has one.
     package var code: String?
+    /// The problem that a running node raises if the finding lasts.
+    package var raisedProblem: Problem?
+
+    private enum CodingKeys: String, CodingKey {
+        case verdict, subject, text, remedy, code
+    }
 
     package static func good(_ subject: String, _ text: String) -> Finding {
         Finding(verdict: .good, subject: subject, text: text)
@@ -36,6 +42,19 @@ package struct Finding: Codable, Equatable, Sendable {
     package func reporting(_ code: ProblemCode) -> Finding {
         var finding = self
         finding.code = code.name
+        return finding
+    }
+
+    /// Returns a failed check in the words of the problem that it raises.
+    package static func bad(_ subject: String, raising problem: Problem) -> Finding {
+        bad(subject, problem.text, problem.remedy).raising(problem)
+    }
+
+    /// Makes the finding a source of a problem. Its text may have figures that change, whereas the problem must not.
+    package func raising(_ problem: Problem) -> Finding {
+        var finding = self
+        finding.code = problem.code
+        finding.raisedProblem = problem
         return finding
     }
 

@@ -23,6 +23,8 @@ package struct RunRecord: Codable, Sendable, Equatable {
     private var hasFinished: Bool?
     /// The number of the last revision for which the program has succeeded.
     package private(set) var lastSuccess: Int?
+    /// The first postponement since the last result, in seconds since 1970. A new revision does not reset it.
+    package private(set) var postponedSince: Int64?
 
     package init() {}
 
@@ -106,6 +108,11 @@ package struct RunRecord: Codable, Sendable, Equatable {
         status = ending
     }
 
+    /// - Parameter time: in seconds since 1970.
+    package mutating func notePostponement(at time: Int64) {
+        postponedSince = min(postponedSince ?? time, time)
+    }
+
     /// Records that the runner is idle, so a program without a result has been interrupted.
     package mutating func noteIdleRunner(_ target: RunTarget?) {
         guard !status.hasResult else { return }
@@ -132,6 +139,7 @@ package struct RunRecord: Codable, Sendable, Equatable {
     private mutating func setResult(_ result: RunStatus, _ target: RunTarget?) {
         status = result
         hasFinished = true
+        postponedSince = nil
         // A retry applies to the runs that had failed when it arrived.
         retry = [retry, target?.revision.retry].compactMap(\.self).max()
         if result.state == .succeeded { lastSuccess = number }

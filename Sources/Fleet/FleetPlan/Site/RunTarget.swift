@@ -7,7 +7,7 @@ package struct RunTarget: Sendable, Equatable {
     /// Whether the rollout is older than this machine, and this is the first content that the machine has of it.
     let isFirstInstall: Bool
     /// False while no program may start, whatever the time.
-    let isOffered: Bool
+    package let isOffered: Bool
 
     /// The target on one of the site's nodes. Its cost grows with the size of the content.
     /// - Parameter list: the newest signed revision; nil if the node has lost it.

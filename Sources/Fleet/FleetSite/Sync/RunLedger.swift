@@ -15,6 +15,7 @@ package final class RunLedger: Sendable {
     }
 
     let runs: Watched<[String: RunRecord]>
+    let deadlines = RunDeadlines()
     private let directory: String
     private let file: MirroredFile<[String: RunRecord]>
     let records: SiteRecords

@@ -56,6 +56,9 @@ package enum PeerReply: Hashable, Sendable {
 
 /// The reason why a call to a peer got no reply.
 package enum PeerFailure: Error, Hashable, Sendable, CustomStringConvertible {
+    /// Starts the reason of `refused` if it is the peer that has rejected this node.
+    package static let rejectionPrefix = "the peer rejected this node: "
+
     /// The key does not belong to a current member.
     case unknown
     case unreachable(String)

@@ -38,7 +38,7 @@ extension SessionHandler {
         case .admit(let certifiedRecord):
             expectNext(in: limits.handshakeTimeout)
             decide(certifiedRecord)
-        case .welcomed(.refused(_, let reason), _): fail(.refused("the peer rejected this node: \(reason)"))
+        case .welcomed(.refused(_, let reason), _): fail(.refused(PeerFailure.rejectionPrefix + reason))
         case .welcomed(.rotated(let step), _):
             identity.rotate(step)
             fail(.refused("the peer has newer cluster keys"))

@@ -39,7 +39,7 @@ package final class ClusterRuntime: Sendable {
     private let revocations: RevocationAge
     let mode: NodeMode.Cluster
     private let settings: ClusterSettings
-    private let addresses: ClusterAddresses
+    let addresses: ClusterAddresses
     private let logger: Logger
     private let credentials: ClusterCredentials
     private let running: Running

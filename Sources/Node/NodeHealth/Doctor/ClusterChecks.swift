@@ -115,7 +115,8 @@ package struct ClusterChecks {
         (report.refusedBy ?? []).map {
             .bad(
                 "membership", "\($0.address): \($0.reason)",
-                "if this node should be a member: " + mode.readmissionRemedy(after: $0.reason))
+                "if this node should be a member: " + mode.readmissionRemedy(after: $0.reason)
+            ).reporting(.memberRejected)
         }
     }
 
@@ -213,8 +214,11 @@ package struct ClusterChecks {
     package static func findings(
         _ connectivityProbes: [ConnectivityReport], in mode: NodeMode.Cluster = .invitation(tokenFile: nil)
     ) -> [Finding] {
+        let isolation: ProblemCode = if case .site = mode { .neighborsUnreachable } else { .memberAlone }
         guard !connectivityProbes.isEmpty else {
-            return [.bad("members", "no peer has been discovered yet", mode.discoveryRemedy)]
+            return [
+                .bad("members", "no peer has been discovered yet", mode.discoveryRemedy).reporting(isolation)
+            ]
         }
         var findings = connectivityProbes.flatMap(ways)
         for index in findings.indices {
@@ -227,7 +231,8 @@ package struct ClusterChecks {
             findings.append(
                 .bad(
                     "members", "no peer is reachable (\(connectivityProbes.count) tried)",
-                    "check this machine's network and firewall first"))
+                    "check this machine's network and firewall first"
+                ).reporting(isolation))
         }
         return findings + connectivityProbes.compactMap { remoteMember($0, in: mode) }
             + clocks(connectivityProbes)

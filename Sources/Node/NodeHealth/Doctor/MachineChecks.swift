@@ -12,12 +12,22 @@ import NodeEnvironment
 import Problems
 import Support
 
-/// The checks that need no running node: data directory, disk, key, clock and addresses.
+/// The checks of the machine: data directory, disk, key, clock and addresses. They need no running node.
 package struct MachineChecks {
+    /// With fewer free bytes, a disk is full whatever the settings are.
+    private static let leastFree: Int64 = 1 << 20
+
     private let configuration: NodeConfiguration
     package init(configuration: NodeConfiguration) { self.configuration = configuration }
 
     package var folder: DataDirectory { DataDirectory(configuration.node.dataDirectory) }
+
+    /// Runs the checks that both `edgenode doctor` and a running node perform. Blocks.
+    /// - Parameter served: the certificate that the running node serves, if it is known.
+    package func all(served: ServedCertificate? = nil) -> (key: NodeKey?, findings: [Finding]) {
+        let (key, ofKey) = self.key()
+        return (key, disk() + ofKey + clock(served: served) + git())
+    }
 
     /// Checks the data directory and the free space on its disk.
     package func disk() -> [Finding] {
@@ -28,62 +38,64 @@ package struct MachineChecks {
                     "data folder", "\(folder.path) does not exist yet; the node creates it on first start")
             ]
         }
-        if folder.isReadOnly {
-            return [
-                .bad(
-                    "disk",
-                    "the file system of \(folder.path) is read-only: cached content is served, but nothing new is cached",
-                    "check dmesg, repair the file system and remount it read-write; the node recovers automatically"
-                )
-            ]
-        }
+        if folder.isReadOnly { return [.bad("disk", raising: Problem(.diskReadOnly, subject: folder.path))] }
         guard access(folder.path, R_OK | W_OK | X_OK) == 0 else {
+            let reason = String(cString: strerror(errno))
             return [
                 .bad(
-                    "data folder",
-                    "\(folder.path) is not writable by this user: \(String(cString: strerror(errno)))",
-                    "run this command with sudo, or set node.data_dir")
+                    "data folder", "\(folder.path) is not writable by this user: \(reason)",
+                    "run this command with sudo, or set node.data_dir"
+                ).raising(Problem(.dataDirectoryUnwritable, subject: folder.path, ["reason": reason]))
             ]
         }
         var findings: [Finding] = []
         if status.st_mode & 0o002 != 0 {
             findings.append(
-                .bad(
-                    "data folder", "\(folder.path) is writable by all users",
-                    "chmod o-w \(folder.path)"))
+                .bad("data folder", raising: Problem(.dataDirectoryExposed, subject: folder.path)))
         }
         var space = statvfs()
         guard statvfs(folder.path, &space) == 0 else { return findings }
         let unit = Int64(space.f_frsize)
-        let (free, total) = (Int64(space.f_bavail) * unit, Int64(space.f_blocks) * unit)
-        let room = "\(ByteSize.rounded(free)) of \(ByteSize.rounded(total)) free for \(folder.path)"
-        let reserved = configuration.store.reservedFree.bytes(of: total)
-        if configuration.store.guaranteedSize.bytes(of: total) > 0 {
-            // The reserve is in use by design. A running node reports the content that it cannot store.
-            findings.append(
-                free >= min(reserved, configuration.store.minimumFree.bytes(of: total))
-                    ? .good("disk", room)
-                    : .warning(
-                        "disk", "\(room): less than store.minimum_free, so only pinned content is kept",
-                        "free disk space, or move the data directory to a dedicated volume"))
-        } else if free < reserved {
-            findings.append(
-                .bad(
-                    "disk", "\(room): less than store.reserved_free, so nothing new is cached",
-                    fullDiskRemedy))
-        } else if free < reserved * 2 || free * 20 < total {
-            findings.append(
-                .warning(
-                    "disk", room, "the store evicts content when free space falls to store.reserved_free"))
-        } else {
-            let note = configuration.storeConfiguration.reserveNote
-            findings.append(.good("disk", note.map { "\(room); \($0)" } ?? room))
-        }
+        findings.append(room(free: Int64(space.f_bavail) * unit, of: Int64(space.f_blocks) * unit))
         if space.f_files > 0, space.f_favail * 50 < space.f_files {
-            findings.append(
-                .bad("disk", "almost no free inodes are left", "remove small files from that disk"))
+            findings.append(.bad("disk", raising: Problem(.diskInodesLow)))
         }
         return findings
+    }
+
+    private func room(free: Int64, of total: Int64) -> Finding {
+        let room = "\(ByteSize.rounded(free)) of \(ByteSize.rounded(total)) free for \(folder.path)"
+        let reserved = configuration.store.reservedFree.bytes(of: total)
+        let full = Problem(.diskFull, subject: folder.path)
+        func low(_ setting: String) -> Problem {
+            Problem(.diskLow, subject: folder.path, ["setting": setting])
+        }
+        let isGuaranteed = configuration.store.guaranteedSize.bytes(of: total) > 0
+        if !isGuaranteed, free < reserved {
+            // A store that is full by design ends near its reserve, and only other data takes half of that.
+            return .bad(
+                "disk", "\(room): less than store.reserved_free, so nothing new is cached", fullDiskRemedy
+            )
+            .raising(free < reserved / 2 ? full : low("store.reserved_free"))
+        }
+        if total > 0, free < Self.leastFree {
+            return .bad("disk", "\(room): the disk is full", "free disk space").raising(full)
+        }
+        if isGuaranteed {
+            // The reserve is in use by design.
+            guard free < min(reserved, configuration.store.minimumFree.bytes(of: total)) else {
+                return .good("disk", room)
+            }
+            return .warning(
+                "disk", "\(room): less than store.minimum_free, so only pinned content is kept",
+                "free disk space, or move the data directory to a dedicated volume"
+            ).raising(low("store.minimum_free"))
+        }
+        if free < reserved * 2 || free * 20 < total {
+            return .warning(
+                "disk", room, "the store evicts content when free space falls to store.reserved_free")
+        }
+        return .good("disk", configuration.storeConfiguration.reserveNote.map { "\(room); \($0)" } ?? room)
     }
 
     private var fullDiskRemedy: String {
@@ -103,9 +115,7 @@ package struct MachineChecks {
         if let location = locations.first(where: { access($0, X_OK) == 0 }) {
             return [.good("git", location)]
         }
-        return [
-            .bad("git", "git is not installed, but [[go.git]] requires it", "install the package git")
-        ]
+        return [.bad("git", raising: Problem(.gitMissing))]
     }
 
     /// Checks the node's key. The returned key is nil if it does not exist yet or is unusable.
@@ -129,9 +139,9 @@ package struct MachineChecks {
                     + damage
             )
         } catch {
-            return (
-                nil, [.bad("key", "\(error)", "if the file is missing, `edgenode key` creates a new key")]
-            )
+            let finding = Finding.bad(
+                "key", "\(error)", "if the file is missing, `edgenode key` creates a new key")
+            return (nil, [finding.raising(Problem(.nodeKeyUnusable, ["reason": "\(error)"]))])
         }
     }
 
@@ -140,17 +150,18 @@ package struct MachineChecks {
     /// - Parameter served: the certificate that the running node serves, or nil if no node is running.
     package func clock(_ wall: Date = Date(), served: ServedCertificate? = nil) -> [Finding] {
         let shown = wall.ISO8601Format()
-        let remedy = "set the clock (systemd-timesyncd, chrony); certificate and token validity depends on it"
-        guard wall >= TrustedClock.build else {
-            return [.bad("clock", "the system time \(shown) is before this version's build date", remedy)]
-        }
-        if let kept = keptTime(), kept.timeIntervalSince(wall) > 60 {
+        func setBack(before time: String) -> [Finding] {
+            let problem = Problem(.clockSetBack)
             return [
-                .bad(
-                    "clock",
-                    "the system time \(shown) is before \(kept.ISO8601Format()), a time that this node recorded earlier; the clock may have been set back",
-                    remedy)
+                .bad("clock", "the system time \(shown) is before \(time)", problem.remedy).raising(problem)
             ]
+        }
+        guard wall >= TrustedClock.build else { return setBack(before: "this version's build date") }
+        if let kept = keptTime(), kept.timeIntervalSince(wall) > 60 {
+            return setBack(
+                before:
+                    "\(kept.ISO8601Format()), a time that this node recorded earlier; the clock may have been set back"
+            )
         }
         return [.good("clock", shown)] + certificate(wall, served)
     }
@@ -196,11 +207,7 @@ package struct MachineChecks {
         }
         var status = stat()
         if stat(tls.keyFile, &status) == 0, FilePermissions.isExposed(status.st_mode) {
-            findings.append(
-                .bad(
-                    "TLS key", "\(tls.keyFile) is accessible to all users",
-                    "chmod o-rwx \(tls.keyFile); if other users could read it, replace the key and certificate"
-                ))
+            findings.append(.bad("TLS key", raising: Problem(.tlsKeyExposed, subject: tls.keyFile)))
         }
         return findings
     }

@@ -62,18 +62,14 @@ package struct SiteChecks {
 
     private static func login(at nodes: SiteNodes, of site: String) async -> Finding {
         let current = try? await nodes.currentEnrollment()
-        switch nodes.status {
-        case .connected(let address):
-            let count = pluralize(current?.profile.members.count ?? 1, "node")
-            return .good(
-                "site", "\(address) accepts this machine as a client node of \(site), which has \(count)")
-        case .removed:
-            return Finding("site", Problem(.clientNodeRemoved, subject: site))
-        case .unreachable(let reason):
-            return Finding("site", Problem(.clientSiteUnreachable, subject: site, ["reason": reason]))
-        case .unknown:
+        let status = nodes.status
+        if let problem = status.problem(at: site) { return Finding("site", problem) }
+        guard case .connected(let address) = status else {
             return .warning("site", "the check of the site's nodes was canceled")
         }
+        let count = pluralize(current?.profile.members.count ?? 1, "node")
+        return .good(
+            "site", "\(address) accepts this machine as a client node of \(site), which has \(count)")
     }
 
     /// Checks that the head office, or the site of a client node, accepts the node's login.
