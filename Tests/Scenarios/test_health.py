@@ -122,20 +122,20 @@ class Machine(HealthScenario):
 
 
 class Configuration(ShopScenario):
-    def test_a_rejected_reload_is_a_problem_at_once(self):
+    def test_a_file_that_reload_has_rejected(self):
         self.head_office()
         shop = self.enrolled_shop("shop")
         valid = (shop.folder / "cluster.toml").read_text()
         shop.write("cluster.toml", valid + '[store]\ncapacty = "2 GiB"\n')
         self.assertEqual(shop.command("reload", check=False).returncode, 78)
-        problem = problems(shop)["configuration_rejected"]
+        problem = self.overdue(shop, "configuration_rejected")
         self.assertIn("store.capacty", problem["text"])
         self.fleet_shows(problem, "problem")
         self.assertEqual(self.hq.command("site", "doctor", "shop", "--offline", check=False).stdout.count("store.capacty"), 1)
 
         shop.write("cluster.toml", valid)
         shop.command("reload")
-        self.assertEqual(problems(shop), {})
+        self.ends(shop, problem["code"])
         self.fleet_clears(problem)
 
     @needs_latest
@@ -148,9 +148,8 @@ class Configuration(ShopScenario):
         shop = self.join(token, "shop-1")
         wait_until_ok(hq, "shop")
         shop.write("cluster.toml", "[store\n")
-        shop.command("reload", check=False)
-        wait_until(lambda: "configuration_rejected" in hq.command("fleet").stdout, "fleet names the code")
-        self.assertEqual(site_of(hq, "shop")["state"], "problem")
+        self.overdue(shop, "configuration_rejected")
+        wait_until(lambda: "configuration_rejected" in hq.command("fleet").stdout and site_of(hq, "shop")["state"] == "problem", "fleet names the code")
 
 
 @needs_root

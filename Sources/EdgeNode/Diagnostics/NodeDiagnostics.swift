@@ -22,7 +22,7 @@ final class NodeDiagnostics: Sendable {
         let active: PeriodicChecks.Active
     }
 
-    let periodic = PeriodicChecks()
+    private let periodic = PeriodicChecks()
     private let source = Mutex<Source?>(nil)
     private let runFile = Mutex<RunFile?>(nil)
     /// The checks read the whole index and probe every peer, so only one run takes place at a time.

@@ -19,13 +19,12 @@ final class PeriodicChecks: Sendable {
         /// In seconds since 1970.
         var lastRun: Int64
         var isOutdated = false
-        var hasReloadFailed = false
         /// By the subject of their check.
         var failing: [String: [Problem]] = [:]
         var deadlines = Deadlines<String>()
     }
 
-    /// In seconds. While a check fails, every read repeats it, so that its problem ends at once.
+    /// In seconds. While a check fails, a read repeats it after a second, so that its problem ends with its cause.
     private static let interval: Int64 = 300
     /// The store evicts within a minute, and an operator may be editing a file.
     private static let deadline = Duration.seconds(600)
@@ -54,14 +53,6 @@ final class PeriodicChecks: Sendable {
     /// Makes the next read of the problems repeat the checks.
     func markOutdated() { state.withLock { $0.isOutdated = true } }
 
-    /// After a failed reload, nobody is still editing, so an invalid configuration is a problem at once.
-    func noteReload(hasFailed: Bool) {
-        state.withLock { state in
-            state.isOutdated = state.isOutdated || hasFailed || !state.failing.isEmpty
-            state.hasReloadFailed = hasFailed
-        }
-    }
-
     private func lasting(_ isolation: Problem?) -> [Problem] {
         let conditions = isolation == nil ? [:] : ["isolation": Self.peerDeadline]
         let overdue = peerDeadlines.withLock { $0.overdue(conditions, at: Self.now) }
@@ -85,11 +76,7 @@ final class PeriodicChecks: Sendable {
                 if let failing { state.withLock { $0.failing = failing } } else { markOutdated() }
             }
             return state.withLock { state in
-                var conditions = state.failing.mapValues { _ in Self.deadline }
-                if conditions[ConfigurationChecks.subject] == nil, !state.isOutdated {
-                    state.hasReloadFailed = false
-                }
-                if state.hasReloadFailed { conditions[ConfigurationChecks.subject] = .zero }
+                let conditions = state.failing.mapValues { _ in Self.deadline }
                 let overdue = state.deadlines.overdue(conditions, at: now)
                 return state.failing.filter { overdue.contains($0.key) }.flatMap(\.value)
             }

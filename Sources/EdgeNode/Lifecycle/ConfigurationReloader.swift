@@ -129,7 +129,6 @@ final class ConfigurationReloader: Sendable {
                 self.unappliedAccess.withLock { $0 = next.access }
                 try await self.apply(next)
                 self.unappliedAccess.withLock { $0 = nil }
-                self.parts.persistent.diagnostics.periodic.noteReload(hasFailed: false)
                 self.parts.persistent.output.level = next.log.level.loggerLevel
                 self.logger.notice(
                     "reloaded the configuration: \(report.lines.joined(separator: "; "))",
@@ -145,7 +144,6 @@ final class ConfigurationReloader: Sendable {
                 access.credentialsFile = access.credentialsFile ?? parts.configuration.access.credentialsFile
                 unappliedAccess.withLock { [access] in $0 = access }
             }
-            parts.persistent.diagnostics.periodic.noteReload(hasFailed: true)
             await revokeRemoved()
             throw error
         }
