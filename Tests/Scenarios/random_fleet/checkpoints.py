@@ -177,11 +177,14 @@ class Checkpoint:
             true = RUN_PROBLEMS if has_failed_run else set()
             if any(self.is_divided(name, rollout) for rollout in ROLLOUTS):
                 true = true | {"nodes_disagree"}
+            # Three turns of the window take three days.
+            if any(run.status == POSTPONED for runner in runners_of(name) for run in self.fleet.machines[runner].runs()[-1:]):
+                true = true | {"rollout_postponed"}
             false = [one for one in found if one["code"] not in true and not one["code"].startswith(PAST_PROBLEMS)]
             expect(not false, f"{name} has the problems {false}")
             if states & {"failed", "rolled_back"}:
                 allowed = {"problem"}
-            elif has_failed_run or any(one["code"] == "deltas_lack_space" for one in found):
+            elif has_failed_run or any(one["code"] in {"deltas_lack_space", "rollout_postponed"} for one in found):
                 allowed = {"ok", "problem"}
             else:
                 allowed = {"ok"}
