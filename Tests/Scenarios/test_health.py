@@ -13,7 +13,7 @@ from cluster import ClusterScenario, alive_peers
 from full_stores import MIB, RESERVE, data_directory, mount_disk
 from harness import ROOT, Scenario, wait_until
 from networks import isolate
-from requirements import LATEST, needs_latest, needs_root
+from requirements import V060, needs_root, needs_v060
 from rollouts import key_of, progress, site_of, wait_until_ok
 from runners import start_runner
 from test_blocked_udp import nft
@@ -138,12 +138,12 @@ class Configuration(ShopScenario):
         self.ends(shop, problem["code"])
         self.fleet_clears(problem)
 
-    @needs_latest
-    def test_a_head_office_of_the_last_release_shows_the_new_code(self):
+    @needs_v060
+    def test_a_head_office_of_release_060_shows_the_new_code(self):
         hq = self.head_office()
         token = self.add_site("shop")
         hq.stop()
-        hq.program = LATEST
+        hq.program = V060
         hq.start()
         shop = self.join(token, "shop-1")
         wait_until_ok(hq, "shop")
