@@ -187,7 +187,7 @@ class Commands(Scenario):
         first.command("cluster", "revoke", second.command("key").stdout.strip())
         wait_until(lambda: peers(second).get("refusedBy"), "the revoked node is rejected")
         token = first.command("cluster", "invite").stdout
-        for options, status in ([], 73), (["--start"], 77):
+        for options, status in ([], 73), (["--start"], 77), (["--if-missing"], 77):
             result = second.command("join", "-", *options, stdin=token, check=False)
             self.assertEqual(result.returncode, status, result)
             self.assertRegex(result.stderr, r"(?s)edgenode cluster leave.*delete node.key")

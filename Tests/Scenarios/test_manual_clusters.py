@@ -7,6 +7,7 @@ from chapters import ChapterScenario
 from harness import wait_until
 
 ONE_FILE, ONE_COMMAND = "Use one file on all machines", "Join with one command on each machine"
+MOVE = "Move to a new cluster"
 ZONES, REMOVE, TLS = "Zones and cluster roles", "Remove or replace a member", "Enable TLS in a cluster"
 
 
@@ -31,6 +32,7 @@ class Clusters(ChapterScenario):
         self.share_content()
         self.add_zone()
         self.replace_keys(serial)
+        self.move_to_new_cluster()
 
     def join_with_commands_and_reset(self):
         output = self.page.run(self.edge1.run, ONE_COMMAND, 0)
@@ -79,7 +81,20 @@ class Clusters(ChapterScenario):
         wait_until(lambda: alive(self.edge1) == ["edge2", "edge3", "edge4"], "edge4 is back with its new key")
         self.assertIn("nginx:1.27", self.edge4.run("edgenode ls"))
 
+        self.oslo[1].put("root.key", self.edge1.run("cat /var/lib/edgenode/cluster/root.key").encode())
+        self.page.run(self.oslo[1].run, "Restore a saved root key")
+        self.oslo[1].run("rm /var/lib/edgenode/cluster/root.key")
+
         self.page.run(self.edge1.run, "Rotate a cluster's keys")
         self.page.run(self.edge1.run, "A join token", 0, {"TOKEN_SERIAL": serial})
         wait_until(lambda: alive(self.edge1) == ["edge4"], "the token's nodes are disconnected")
         self.page.run(self.edge4.run, REMOVE, 1)
+
+    def move_to_new_cluster(self):
+        _, edge2, edge3 = self.oslo
+        self.edge1.run("systemctl stop edgenode")
+        self.page.run(edge3.run, MOVE, 1, token_in(self.page.run(edge2.run, MOVE, 0)))
+        edge3.run("systemctl restart edgenode")
+        wait_until(lambda: alive(edge2) == ["edge3"], "the members meet in the new cluster")
+        for node in edge2, edge3:
+            self.assertNotIn("join.token", node.run("edgenode status", check=False))

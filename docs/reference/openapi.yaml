@@ -2935,6 +2935,7 @@ components:
           type: array
           items: {type: string}
           description: The addresses at which other machines use this node's key.
+        strictExpiry: {type: boolean, description: True if the node rejects expired certificates. Absent otherwise.}
 
     Peer:
       type: object

@@ -24,6 +24,9 @@ tests:
       # Expires in 20 days: above the threshold for tls, below the threshold for cluster.
       - {series: 'edgenode_certificate_expiry_timestamp_seconds{instance="b", certificate="tls"}', values: "1728000x120"}
       - {series: 'edgenode_certificate_expiry_timestamp_seconds{instance="b", certificate="cluster"}', values: "1728000x120"}
+      - {series: 'edgenode_problem{instance="b", code="cluster_certificate_expiring", severity="warning"}', values: "1x120"}
+      # Without cluster.strict_expiry, the node reports no problem.
+      - {series: 'edgenode_certificate_expiry_timestamp_seconds{instance="c", certificate="cluster"}', values: "1728000x120"}
     alert_rule_test:
       - alertname: EdgenodeCertificateEnds
         eval_time: 2h
@@ -31,11 +34,11 @@ tests:
           - exp_labels: {severity: warning, instance: a, certificate: tls}
             exp_annotations:
               summary: The tls certificate of a expires in 9d 22h 0m 0s
-              description: For tls, renew the certificate configured in [tls]. For cluster, invite the node again.
+              description: For tls, renew the certificate configured in [tls]. For cluster, copy the root key to a running member.
           - exp_labels: {severity: warning, instance: b, certificate: cluster}
             exp_annotations:
               summary: The cluster certificate of b expires in 19d 22h 0m 0s
-              description: For tls, renew the certificate configured in [tls]. For cluster, invite the node again.
+              description: For tls, renew the certificate configured in [tls]. For cluster, copy the root key to a running member.
 
   - interval: 1m
     input_series:

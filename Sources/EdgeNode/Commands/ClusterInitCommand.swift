@@ -21,10 +21,16 @@ struct ClusterInitCommand: AsyncParsableCommand {
             The root key (cluster/root.key in the data directory) signs tokens and revocations. Nodes do not need \
             it to run: move it to a safe place once all nodes have joined.
 
+            If the root key is lost, run the command with --replace on one member. It moves that node to a new \
+            cluster with its zone, roles and content, and prints the command for the other members. A running node \
+            restarts, and cluster.join_token_file gets the new token. A node that has its cluster's root key stays \
+            in that cluster, so the command can be repeated.
+
             EXAMPLES
               sudo edgenode cluster init --start --zone oslo
               sudo edgenode cluster init --start --share-private --valid 1h --json
               sudo edgenode cluster init --zone oslo --token-file /etc/edgenode/join.token
+              sudo edgenode cluster init --replace
             """)
 
     private struct Output: Encodable {
@@ -51,6 +57,8 @@ struct ClusterInitCommand: AsyncParsableCommand {
     var start = false
     @Option(help: ArgumentHelp("Write the token for the other machines to this file.", valueName: "file"))
     var tokenFile: String?
+    @Flag(help: "Move this node and its content from a cluster whose root key is lost to a new one.")
+    var replace = false
     @OptionGroup var sharing: PrivateSharing
     @Option(help: ArgumentHelp("How long the token is valid. The default is 7d.", valueName: "duration"))
     var valid: String?
@@ -61,9 +69,12 @@ struct ClusterInitCommand: AsyncParsableCommand {
     @Flag(help: "Print one JSON object.") var json = false
     @OptionGroup var options: ConfigurationOptions
 
+    private var createsToken: Bool { start || tokenFile != nil || replace }
+
     func validate() throws {
-        if !start, tokenFile == nil, json || valid != nil || sharing.sharePrivate != nil {
-            throw ValidationError("--share-private, --valid and --json need --start or --token-file")
+        if !createsToken, json || valid != nil || sharing.sharePrivate != nil {
+            throw ValidationError(
+                "--share-private, --valid and --json need --start, --token-file or --replace")
         }
         if sharing.sharePrivate == false, role.contains("private") {
             throw ValidationError("--no-share-private and --role private exclude each other")
@@ -71,7 +82,7 @@ struct ClusterInitCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        guard !start, tokenFile == nil else { return try await runWithToken() }
+        guard !createsToken else { return try await runWithToken() }
         let location = try ClusterCommandContext(options)
         let roles = try ClusterCommandContext.roles(role)
         try create(location, roles: roles)
@@ -88,6 +99,10 @@ struct ClusterInitCommand: AsyncParsableCommand {
         let cluster = try location.admission.makeCluster(
             zone: try ClusterCommandContext.zone(zone.text),
             roles: roles.union(location.configuration.tlsDirectory.isIssuer ? .issuer : []))
+        announce(cluster, location)
+    }
+
+    private func announce(_ cluster: ClusterID, _ location: ClusterCommandContext) {
         say("created cluster \(cluster)")
         say("its root key is \(location.folder.rootKey): keep it safe, preferably off this machine")
     }
@@ -96,9 +111,14 @@ struct ClusterInitCommand: AsyncParsableCommand {
         let lifetime = try ClusterCommandContext.tokenLifetime(valid ?? "7d")
         let starter = start ? try ClusterStart(options) : nil
         let location = try ClusterCommandContext(options)
-        let isNew = !location.folder.isJoined
-        try check(location, isNew: isNew)
-        if isNew {
+        let move = replace ? try ClusterMove(location) : nil
+        let isMoving = move != nil && !location.admission.hasRootKey
+        let isNew = isMoving || !location.folder.isJoined
+        try check(location, isMoving: isMoving)
+        var movedToken: ClusterToken?
+        if let move {
+            movedToken = try await perform(move, location, isMoving: isMoving, lifetime: lifetime)
+        } else if isNew {
             var roles = try ClusterCommandContext.roles(role)
             let question = "Share private images and modules between the nodes of this cluster?"
             if try roles.contains(.private) || sharing.choice(asking: question, default: false, json: json) {
@@ -110,14 +130,17 @@ struct ClusterInitCommand: AsyncParsableCommand {
         let hasNewRoles = isNew ? false : try await changeSharing(location)
 
         let own = try ClusterMembership.read(location.folder.membership).certificate
-        let token = try location.admission.invite(
-            seeds: outcome.map { seeds(location, $0.report) } ?? [], zone: own.zone,
-            roles: own.roles.intersection(.private), valid: lifetime, isForMany: true)
-        if let tokenFile { try write(token, to: tokenFile) }
+        let seeds = start || replace ? self.seeds(location, outcome?.report) : []
+        let token = try movedToken ?? invite(location.admission, seeds: seeds, lifetime: lifetime)
+        if let tokenFile {
+            try token.write(to: tokenFile)
+            say("wrote the token to \(tokenFile)")
+        }
         say(
             PrivateSharing.summary(
                 isShared: own.roles.contains(.private), remedy: "repeat this command with --share-private"))
-        let command = tokenFile == nil ? "echo \(token.text) | sudo edgenode join - --start" : nil
+        let flags = (replace ? " --replace" : "") + (start ? " --start" : "")
+        let command = tokenFile == nil ? "echo \(token.text) | sudo edgenode join -\(flags)" : nil
         let clients = outcome.map { ZoneClients($0) }
         guard json else {
             let lines = instructions(for: token, command: command, location) + (clients?.lines ?? [])
@@ -132,18 +155,58 @@ struct ClusterInitCommand: AsyncParsableCommand {
                 goCommand: clients?.goCommand))
     }
 
+    /// Returns a token for any number of nodes in the zone of this one.
+    private func invite(_ enrollment: ClusterEnrollment, seeds: [ClusterSeed], lifetime: Double) throws
+        -> ClusterToken
+    {
+        let own = try ClusterMembership.read(enrollment.folder.membership).certificate
+        return try enrollment.invite(
+            seeds: seeds, zone: own.zone, roles: own.roles.intersection(.private), valid: lifetime,
+            isForMany: true)
+    }
+
+    /// - Parameter isMoving: false if the node has its cluster's root key, for example after an interrupted move.
+    /// - Returns: the first token of the new cluster, if one was created.
+    private func perform(
+        _ move: ClusterMove, _ location: ClusterCommandContext, isMoving: Bool, lifetime: Double
+    )
+        async throws -> ClusterToken?
+    {
+        let seeds = self.seeds(location, nil)
+        guard isMoving else {
+            try location.folder.discardMove()
+            say("this node has the root key of its cluster, so it stays in that cluster")
+            try await move.finish(
+                token: try invite(location.admission, seeds: seeds, lifetime: lifetime), say: say)
+            return nil
+        }
+        var roles = move.previous.certificate.roles.subtracting(.untrustedInZone)
+        roles.formUnion(try ClusterCommandContext.roles(role))
+        if let isShared = sharing.sharePrivate {
+            roles = isShared ? roles.union(.private) : roles.subtracting(.private)
+        }
+        let cluster = try move.prepareCluster(roles: roles)
+        let token = try invite(location.admission.next, seeds: seeds, lifetime: lifetime)
+        try await move.finish(token: token, say: say)
+        announce(cluster, location)
+        if !start, !DataDirectory(location.configuration.node.dataDirectory).isInUse {
+            say("next: start the node")
+        }
+        return token
+    }
+
     /// Fails before anything is changed.
-    private func check(_ location: ClusterCommandContext, isNew: Bool) throws {
+    private func check(_ location: ClusterCommandContext, isMoving: Bool) throws {
         try location.checkUsesInvitations()
         if start, ClusterAddresses(location.configuration.cluster).own().isEmpty {
             throw CommandFailure(
                 .unavailable, "this machine has no network address; connect it, or set cluster.advertise")
         }
-        let own = isNew ? nil : try ClusterMembership.read(location.folder.membership)
+        let own = location.folder.isJoined ? try ClusterMembership.read(location.folder.membership) : nil
         if let tokenFile, ProcessUser.asRoot({ access(tokenFile, F_OK) == 0 }) {
-            let text = ProcessUser.asRoot { try? TextFile(tokenFile, limit: 1 << 20).text }
+            let text = ClusterToken.text(inFile: tokenFile)
             let root = text.flatMap { try? ClusterToken(parsing: $0).root }
-            guard text?.isEmpty == true || root != nil && root == own?.root else {
+            guard text?.isEmpty == true || root != nil && (root == own?.root || replace && own != nil) else {
                 throw CommandFailure(
                     .cannotCreate,
                     "\(tokenFile) exists, and has no token that this node's cluster created; to join with that token, "
@@ -152,14 +215,14 @@ struct ClusterInitCommand: AsyncParsableCommand {
         }
         guard let own = own?.certificate else { return }
         // This fails with the remedy if the root key is elsewhere, or has been rotated.
-        _ = try location.admission.invite(seeds: [], zone: own.zone, roles: [], valid: 1)
+        if !isMoving { _ = try location.admission.invite(seeds: [], zone: own.zone, roles: [], valid: 1) }
         if let given = zone.given, given != own.zone.text {
             throw CommandFailure(
                 .usage,
                 "--zone: this node is already in the zone \(own.zone); for a token of another zone, use `edgenode cluster invite --zone`"
             )
         }
-        guard own.roles.isSuperset(of: try ClusterCommandContext.roles(role)) else {
+        guard try isMoving || own.roles.isSuperset(of: ClusterCommandContext.roles(role)) else {
             throw CommandFailure(
                 .usage, "--role: this node is already a member; use `edgenode cluster grant`")
         }
@@ -211,16 +274,6 @@ struct ClusterInitCommand: AsyncParsableCommand {
         return Array(own.prefix(1)) + others.prefix(Self.neighborLimit) + own.dropFirst()
     }
 
-    /// The file belongs to the node's user, although only root may be able to write to its directory.
-    private func write(_ token: ClusterToken, to path: String) throws(CommandFailure) {
-        let (user, group) = (geteuid(), getegid())
-        try ProcessUser.asRoot { () throws(CommandFailure) in
-            try PrivateFile.write(Array((token.text + "\n").utf8), to: path)
-            _ = lchown(path, user, group)
-        }
-        say("wrote the token to \(path)")
-    }
-
     private func instructions(for token: ClusterToken, command: String?, _ location: ClusterCommandContext)
         -> [String]
     {
@@ -233,7 +286,15 @@ struct ClusterInitCommand: AsyncParsableCommand {
         ].compactMap(\.self)
         var lines = [""]
         if let command {
-            lines += ["On each other machine, install edgenode and run:", "  " + command]
+            let place =
+                replace
+                ? "On each other member of the zone, run:"
+                : "On each other machine, install edgenode and run:"
+            lines += [place, "  " + command]
+        } else if replace {
+            lines.append(
+                "Copy the file to each other member of the zone, and run there: sudo edgenode join - --replace < FILE"
+            )
         } else {
             lines.append(
                 "Copy the file to each machine, for the node's user with mode 600. In their cluster.toml, set "

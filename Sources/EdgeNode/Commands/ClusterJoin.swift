@@ -27,21 +27,28 @@ struct ClusterJoin {
     func run() async throws {
         let start = command.start ? try ClusterStart(command.options, seeds: command.seed) : nil
         let location = try ClusterCommandContext(command.options)
+        let move = command.replace ? try ClusterMove(location) : nil
         let saved = try? ClusterMembership.read(location.folder.membership)
-        let isMember = (command.ifMissing || command.start) && saved?.root == token.root
+        let isMember = (command.ifMissing || command.start || command.replace) && saved?.root == token.root
+        if isMember, let saved { try await checkIsNotRevoked(saved, location) }
         let invitation = (isMember ? saved?.certificate.invitation : nil) ?? token.invitation
         if command.start { try confirmSharing(invitation.roles.contains(.private), asks: saved == nil) }
-        if !isMember {
+        var output = Output(changed: !isMember, cluster: "\(ClusterID(root: token.root))")
+        if let move {
+            if isMember { try location.folder.discardMove() } else { try move.prepare(with: token) }
+            output.changed = try await move.finish(token: token, say: say)
+        } else if !isMember {
             try StoreHandover(location.configuration).recordOwner()
             try location.admission.join(token)
         }
-        var output = Output(changed: !isMember, cluster: "\(ClusterID(root: token.root))")
         let joined = "joined the cluster \(output.cluster), zone \(invitation.zone)"
         let stays = "this node is already in the cluster \(output.cluster)"
         guard let start else {
             if command.json { return try FleetText.show(json: output) }
+            if isMember { return Terminal.show(output.changed ? stays : "\(stays); nothing changed") }
+            let hasRestarted = move != nil && DataDirectory(location.configuration.node.dataDirectory).isInUse
             return Terminal.show(
-                isMember ? "\(stays); nothing changed" : "\(joined)\nnext: start or restart the node")
+                "\(joined)\n" + (hasRestarted ? "the node is running" : "next: start or restart the node"))
         }
 
         say(isMember ? stays : joined)
@@ -62,6 +69,24 @@ struct ClusterJoin {
         (output.running, output.met, output.sharesPrivate) = (outcome.report != nil, hasMet, isShared)
         (output.clientCommand, output.goCommand) = (clients.command, clients.goCommand)
         try FleetText.show(json: output)
+    }
+
+    /// Only an operator may readmit a revoked node, so it does not join again even if the token would admit it.
+    private func checkIsNotRevoked(_ membership: ClusterMembership, _ location: ClusterCommandContext)
+        async throws
+    {
+        let configuration = location.configuration
+        let report = try? await configuration.nodeIfRunning()?.cluster()
+        var reason = (report?.refusedBy ?? []).map(\.reason).first(where: TrustError.isRevocation)
+        if reason == nil {
+            let check = RevocationCheck(configuration.cluster, enrollment: location.admission)
+            reason = await check.rejection(of: membership, seeds: token.seeds)
+        }
+        guard let reason else { return }
+        throw CommandFailure(
+            .noPermission,
+            "nothing was changed, because this node is revoked from the cluster \(membership.certificate.cluster)\n"
+                + "if it should be a member: " + configuration.mode.cluster.readmissionRemedy(after: reason))
     }
 
     /// The root key has signed the choice into the token, so this node can only accept it or stay out.

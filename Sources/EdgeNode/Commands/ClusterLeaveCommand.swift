@@ -35,15 +35,8 @@ struct ClusterLeaveCommand: ParsableCommand {
         let (serial, hasRoot) = (
             try? ClusterMembership.read(files.membership).certificate.serial, access(files.rootKey, F_OK) == 0
         )
-        var template = Array("\(data.path)/left-cluster-XXXXXX".utf8CString)
-        guard
-            let aside = template.withUnsafeMutableBufferPointer({
-                $0.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
-            }),
-            rename(files.path, aside) == 0
-        else {
-            throw CommandFailure(.cannotCreate, "cannot move \(files.path): \(ErrorMessage.system(errno))")
-        }
+        try files.discardMove()
+        let aside = try files.moveAside()
         Terminal.show("left the cluster; to undo that, move \(aside) back to \(files.path)")
         if hasRoot {
             Terminal.show(

@@ -24,7 +24,8 @@ struct JoinCommand: AsyncParsableCommand {
             the node listens on the network, the service starts, and the command reports the members that it has met \
             and prints the commands for the clients. It can be repeated. The token decides whether private content is \
             shared; --share-private and --no-share-private fail if it differs. Without --start, start or restart the \
-            node after joining.
+            node after joining. With --replace, a member of another cluster moves to the token's cluster, as \
+            `edgenode cluster init --replace` describes.
 
             Use - to read the token from standard input, which keeps it out of the process list and of sudo's log. \
             The token may be quoted or wrapped over lines.
@@ -61,8 +62,14 @@ struct JoinCommand: AsyncParsableCommand {
             "A member to contact besides those in the token. May be repeated.", valueName: "host[:port]"))
     var seed: [String] = []
     @OptionGroup var sharing: PrivateSharing
-    @Flag(help: "Succeed if the node is already in the token's cluster. A site token and --start imply this.")
+    @Flag(
+        help: ArgumentHelp(
+            "Succeed if the node is already in the token's cluster, unless it is revoked. A site token, --start and "
+                + "--replace imply this."))
     var ifMissing = false
+    @Flag(
+        help: "With a cluster token, move this node and its content from its present cluster to the token's.")
+    var replace = false
     @OptionGroup(title: "With a client token") var setup: ClientSetupOptions
     @Flag(help: "With a client token, leave this machine's clients as they are.") var noConfigure = false
     @Flag(help: "Print one JSON object.") var json = false
@@ -77,6 +84,10 @@ struct JoinCommand: AsyncParsableCommand {
         {
             throw CommandFailure(
                 .usage, "--seed and --share-private need --start and a token from `edgenode cluster`")
+        }
+        if replace, isForSite || isForHeadOffice || isForClient {
+            throw CommandFailure(
+                .usage, "--replace needs a member's token from `edgenode cluster`; omit it for this token")
         }
         if isForClient {
             // Pasted text can have several tokens, and the wrong one would make a till a member.

@@ -118,10 +118,11 @@ struct PeersCommand: AsyncParsableCommand {
                     "UDP is blocked between this node and \(peer.name ?? short(peer.node)), so gossip uses TCP, "
                         + "which needs more traffic; allow UDP in both directions")
             }
-            if let days = peer.expiresInDays, days < 30 {
+            if report.strictExpiry == true, let days = peer.expiresInDays, days < 30 {
+                let state = days < 0 ? "has expired" : "expires in \(pluralize(days, "day"))"
                 lines.append(
-                    "the certificate of \(short(peer.node)) expires in \(pluralize(days, "day")); invite the node again"
-                )
+                    "the certificate of \(peer.name ?? short(peer.node)) \(state); "
+                        + "a running member renews it while it has the cluster's root key")
             }
         }
         let trust =

@@ -49,18 +49,7 @@ struct SetupActivation {
         guard wasRunning || data.isInUse else {
             return try await SetupActivation(configuration, file: file, restarts: true)
         }
-        // The node may be starting, or restarting because its token file has appeared.
-        var state: (run: RunFile, isMember: Bool)?
-        _ = try await PeriodicTask.poll(every: .milliseconds(200), within: .seconds(30)) {
-            guard let run = try RunFile.read(from: data.runFile) else { return false }
-            do { state = (run, try await NodeClient(run, in: data).cluster() != nil) } catch is NodeClient
-                .Unreachable
-            {
-                return false
-            }
-            return true
-        }
-        guard let (run, isMember) = state else { throw data.unreachableNode }
+        let (run, isMember) = try await waitForNode(in: data)
         // A node that was started without systemd holds the store, so the service could not start beside it.
         if SystemService.manages(file), SystemService.isActive {
             return try await SetupActivation(configuration, file: file, restarts: !isMember)
@@ -72,9 +61,25 @@ struct SetupActivation {
         return activation
     }
 
+    /// The node may be starting, or restarting because its token file has appeared.
+    static func waitForNode(in data: DataDirectory) async throws -> (run: RunFile, isMember: Bool) {
+        var state: (run: RunFile, isMember: Bool)?
+        _ = try await PeriodicTask.poll(every: .milliseconds(200), within: .seconds(30)) {
+            guard let run = try RunFile.read(from: data.runFile) else { return false }
+            do { state = (run, try await NodeClient(run, in: data).cluster() != nil) } catch is NodeClient
+                .Unreachable
+            {
+                return false
+            }
+            return true
+        }
+        guard let state else { throw data.unreachableNode }
+        return state
+    }
+
     /// Asks a node to restart itself, and waits until it serves again.
     /// - Returns: false if the node ignores the request, as an earlier release does.
-    private static func restart(_ previous: RunFile, in data: DataDirectory) async throws -> Bool {
+    static func restart(_ previous: RunFile, in data: DataDirectory) async throws -> Bool {
         try PrivateFile.write([], to: data.restartRequest)
         defer { unlink(data.restartRequest) }
         let isAccepted = try await PeriodicTask.poll(every: .milliseconds(100), within: .seconds(15)) {

@@ -147,7 +147,8 @@ struct AuthorityOptions: ParsableArguments {
         throw CommandFailure(
             .noInput,
             "nothing was changed, because this member does not have the root key. On the node that has it, run "
-                + "edgenode tls init, or run: edgenode cluster grant \(own.node) issuer")
+                + "edgenode tls init, or run: edgenode cluster grant \(own.node) issuer"
+                + files.lostRootKeyAdvice)
     }
 
     /// - Parameter describes: whether the output includes that of `edgenode tls show`.

@@ -30,9 +30,12 @@ final class CertificateMonitor: Sendable {
 
     private func problems(now: Date) -> [Problem] {
         func date(_ seconds: Int) -> Date { Date(timeIntervalSince1970: TimeInterval(seconds)) }
+        let isStrict = cluster?.hasStrictExpiry == true
         return [
             tlsExpiry.withLock { $0 }.flatMap { CertificateExpiry.problem(ofTLS: date($0), now: now) },
-            cluster?.certificateEnd.flatMap { CertificateExpiry.problem(ofCluster: date($0), now: now) },
+            cluster?.certificateEnd.flatMap {
+                CertificateExpiry.problem(ofCluster: date($0), now: now, isStrict: isStrict)
+            },
         ].compactMap(\.self)
     }
 }

@@ -76,6 +76,7 @@ package final class Node: Sendable {
         if await folder.isReleased(within: .seconds(5)) {
             // After a crash, the run file names a port that may now belong to another program.
             unlink(folder.runFile)
+            ClusterDirectory(folder).finishMove(logger: output.logger("cluster"))
         }
         output.recent.persist(to: folder.recentLog)
         if folder.isReadOnly {
@@ -261,6 +262,7 @@ package final class Node: Sendable {
                 group.addTask { await parts.certificates.run() }
                 group.addTask { await parts.persistent.clientAuthority.run() }
                 group.addTask { await parts.persistent.cluster?.rotation.run() }
+                group.addTask { await parts.persistent.cluster?.rootKeyService.run() }
                 group.addTask {
                     await parts.persistent.removals.run(
                         logger: logger, configuration: { parts.configuration },

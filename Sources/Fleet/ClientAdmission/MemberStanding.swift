@@ -174,11 +174,8 @@ struct MemberStanding: Sendable {
     /// A revoked member rarely gets the list that names it, because its peers disconnect first. One peer alone must not
     /// be able to stop a member that others still accept.
     private static func isRejectedAsRevoked(_ gossip: GossipService) -> Bool {
-        let notices = [TrustError.revoked(serial: nil), .revoked(serial: .random())].map(\.description)
-        let isRejected = gossip.refusedBy.values.contains { reason in
-            notices.contains { reason.contains($0) }
-        }
-        return isRejected && !gossip.members.contains { $0.state == .alive }
+        gossip.refusedBy.values.contains(where: TrustError.isRevocation)
+            && !gossip.members.contains { $0.state == .alive }
     }
 
     /// Records the present members and what trusted peers have sent, and lets the rules accept the ledger's signers.

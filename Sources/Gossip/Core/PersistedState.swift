@@ -62,6 +62,10 @@ struct PersistedState {
     func restoreMembers(into cluster: inout ClusterView, wall: Date) {
         // A clock that was wrong can only make this node forget sooner a short-lived member that was already gone.
         let downtime = written < TrustedClock.build ? 0 : max(0, wall.timeIntervalSince(written))
+        // An expired member stays known, as without a restart. Otherwise its renewal could be rejected as a late join.
+        let isStrict = cluster.trust.strictExpiry
+        cluster.trust.strictExpiry = false
+        defer { cluster.trust.strictExpiry = isStrict }
         for (certifiedRecord, saved) in members {
             var history = saved ?? MemberHistory(now: cluster.now)
             if saved == nil { history.isIncomplete = true }
@@ -122,6 +126,11 @@ extension GossipCore {
     public static func keptRevocations(_ state: [UInt8]) -> RevocationList? {
         var reader = WireReader(PersistedState(state).trust)
         return try? RevocationList.readBlock(from: &reader)
+    }
+
+    /// Returns an address of each member in the persisted state.
+    package static func keptEndpoints(_ state: [UInt8], from own: [Endpoint]) -> [Endpoint] {
+        PersistedState(state).members.map { $0.certifiedRecord.record.endpoint(from: own) }
     }
 
     /// Returns the time stored in the first bytes of the state file, or nil if they are not of this version.

@@ -18,11 +18,12 @@ public struct Trust: Sendable {
     static let serialLimit = 65_536
     /// The maximum number of certificate chains cached as verified.
     static let memoLimit = 16_384
+    private static let divergentLimit = 4
 
     public private(set) var anchor: TrustAnchor
     public let cluster: ClusterID
-    /// Whether an expired certificate ends membership instead of causing a warning.
-    public let strictExpiry: Bool
+    /// Whether an expired certificate ends membership. Otherwise its date has no effect.
+    public internal(set) var strictExpiry: Bool
     public private(set) var revocations: RevocationList? {
         didSet {
             revokedKeys = Set(revocations?.keys ?? [])
@@ -32,6 +33,9 @@ public struct Trust: Sendable {
     /// The revocation list's entries as sets, because every datagram is checked against them.
     private var revokedKeys: Set<NodeID> = []
     private var revokedSerials: Set<InvitationSerial> = []
+    /// Other lists of the current root with entries that `revocations` lacks. They arise if the root key is used on a node
+    /// that has missed a list.
+    private(set) var divergentLists: [RevocationList] = []
     /// The keys on the static member list, if the cluster uses one.
     private var listed: Set<NodeID>?
     /// The first key seen for each invitation. If a second key appears, both are blocked.
@@ -39,7 +43,7 @@ public struct Trust: Sendable {
     private var heldBack: Set<InvitationSerial> = []
     private var verified: Set<[UInt8]> = []
     /// Nil unless the root key has been rotated.
-    package var roots: RootHistory? { didSet { verified = [] } }
+    package var roots: RootHistory? { didSet { (verified, divergentLists) = ([], []) } }
     /// The nodes that were admitted before a rotation that does not name them.
     var retired: Set<NodeID> = []
     /// Shared by the nodes of a simulation.
@@ -166,14 +170,35 @@ public struct Trust: Sendable {
     /// - Returns: whether the list was newer.
     /// - Throws: `TrustError` for a list that does not belong to this cluster.
     public mutating func merge(_ list: RevocationList) throws(TrustError) -> Bool {
-        guard list.number > revocations?.number ?? 0 else { return false }
         guard case .root(let root) = anchor else { return false }
+        guard list.number > revocations?.number ?? 0 else {
+            noteIfDivergent(list, root: root)
+            return false
+        }
         guard list.cluster == cluster else { throw .otherCluster(list.cluster) }
         guard roots?.accepts(list) ?? list.isSigned(by: root) else {
             throw roots?.hasRetired(signerOf: list) == true ? .retiredList : .notSignedByRoot
         }
-        revocations = list
+        let earlier = divergentLists + [revocations].compactMap(\.self)
+        (revocations, divergentLists) = (list, [])
+        for other in earlier { noteIfDivergent(other, root: root) }
         return true
+    }
+
+    private mutating func noteIfDivergent(_ list: RevocationList, root: NodeID) {
+        guard list.encoded != revocations?.encoded, list.cluster == cluster,
+            !revokedKeys.isSuperset(of: list.keys) || !revokedSerials.isSuperset(of: list.serials),
+            divergentLists.count < Self.divergentLimit, !divergentLists.contains(list),
+            list.isSigned(by: roots?.current ?? root)
+        else { return }
+        divergentLists.append(list)
+    }
+
+    /// Returns the list to send to a node that has shown its own. One that is up to date gets a divergent list instead,
+    /// so that those reach the root key.
+    func revocations(answering shown: RevocationList?) -> RevocationList? {
+        guard shown?.encoded == revocations?.encoded else { return revocations }
+        return divergentLists.first ?? revocations
     }
 }
 

@@ -55,7 +55,8 @@ public enum TrustError: Error, Hashable, Sendable, CustomStringConvertible {
             "its certificate was issued for another node's key; a node with a copied data directory must join again"
         case .noCertificate: "it presented no certificate; run `edgenode join` with a token for this cluster"
         case .notListed: "its key is not in the member list; add it as [[cluster.member]] on every node"
-        case .expired(let date): "its certificate expired on \(Self.day(date)); invite it again"
+        case .expired(let date):
+            "\(Self.expiryNotice) \(Self.day(date)); renew it with the cluster's root key"
         case .joinedTooLate(let date):
             "its invitation expired on \(Self.day(date)); invite it again, and check its clock"
         case .revoked(serial: nil):
@@ -78,6 +79,14 @@ public enum TrustError: Error, Hashable, Sendable, CustomStringConvertible {
             "it supports cluster protocol \(Self.versions(its)), but this node supports \(Self.versions(own)); "
                 + "upgrade the older node"
         }
+    }
+
+    /// The beginning of the description of `expired`.
+    package static let expiryNotice = "its certificate expired on"
+
+    /// Whether the text of a rejection, which may come from a peer, says that a key or an invitation is revoked.
+    package static func isRevocation(_ reason: String) -> Bool {
+        [Self.revoked(serial: nil), .revoked(serial: .random())].contains { reason.contains($0.description) }
     }
 
     private static func versions(_ range: ClosedRange<UInt8>) -> String {

@@ -15,6 +15,14 @@ extension ClusterView {
         trust.refusal(of: member.node, member.certifiedRecord.certificate, now: trusted) == nil
     }
 
+    /// Whether the record's node is admitted, or is rejected only because its certificate has expired.
+    func isAdmittedOnceRenewed(_ certifiedRecord: CertifiedMemberRecord) -> Bool {
+        switch trust.refusal(of: certifiedRecord.record.node, certifiedRecord.certificate, now: trusted) {
+        case nil, .expired?: true
+        default: false
+        }
+    }
+
     /// Applies a certified record if it is authentic and newer than the known one.
     /// - Parameters:
     ///   - spreads: whether to broadcast the record.
@@ -86,7 +94,9 @@ extension ClusterView {
                 return false
             }
             report(.joined(record.node))
-            if let expires = admission.expires, trusted.addingTimeInterval(30 * 86_400) > expires {
+            if trust.strictExpiry, let expires = admission.expires,
+                trusted.addingTimeInterval(30 * 86_400) > expires
+            {
                 report(.expires(record.node, expires))
             }
         }
@@ -180,6 +190,18 @@ extension ClusterView {
         report(.certified(certificate))
         renewOwnRecord(own.record.incarnation.next)
         return true
+    }
+
+    /// The certificates of this node and of the reachable members that the root may renew without an operator.
+    var renewable: [NodeCertificate] {
+        // Until a rotation's members are known, a certificate from a retired root may belong to a stranger.
+        guard trust.roots?.lacksMembers != true, let certificate = own.certificate,
+            isAdmittedOnceRenewed(own.certifiedRecord)
+        else { return [] }
+        // A member with a renewed certificate is never forgotten, and a reusable token admits any number of runners.
+        let lasting = reached.filter { isPermanent($0) || members[$0].admission.serial?.sharedUntil == nil }
+        return [certificate]
+            + lasting.filter(isAdmitted).compactMap { members[$0].certifiedRecord.certificate }
     }
 
     private mutating func refuse(_ certifiedRecord: CertifiedMemberRecord, _ refusal: TrustError) {

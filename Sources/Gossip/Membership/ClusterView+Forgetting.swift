@@ -61,10 +61,12 @@ extension ClusterView {
         former.trim()
     }
 
-    /// - Returns: nil if the member has no certificate, or is no longer admitted.
+    /// - Returns: nil if the member has no certificate, or a renewal would not admit it.
     func formerEntry(of position: Int, isForgotten: Bool) -> FormerMembers.Entry? {
         let member = members[position]
-        guard let serial = member.admission.serial, isAdmitted(member) else { return nil }
+        guard let serial = member.admission.serial, isAdmittedOnceRenewed(member.certifiedRecord) else {
+            return nil
+        }
         return FormerMembers.Entry(
             node: member.node, serial: serial, incarnation: member.certifiedRecord.record.incarnation,
             generation: checkedGeneration, presence: member.history.presence(now: now),

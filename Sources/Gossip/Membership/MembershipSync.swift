@@ -188,8 +188,8 @@ struct MembershipSync: Sendable {
             entries.append((renewed, nil))
         }
         return MembershipSyncReply(
-            certifiedRecord: cluster.own.certifiedRecord, revocations: cluster.trust.revocations,
-            entries: entries)
+            certifiedRecord: cluster.own.certifiedRecord,
+            revocations: cluster.trust.revocations(answering: request.revocations), entries: entries)
     }
 
     /// Returns the records that the requester lacks or has in an older version.

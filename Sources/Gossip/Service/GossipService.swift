@@ -32,6 +32,7 @@ public final class GossipService: Sendable {
         var counters = GossipCounters()
         var inventoryCount = 0
         var revocationNumber: UInt64 = 0
+        var hasOmittedRevocations = false
         /// When the newest revocation list was signed, and the trusted time of this snapshot.
         var revocationsIssued: Date?
         var trusted = TrustedClock.build
@@ -166,6 +167,8 @@ public final class GossipService: Sendable {
     /// The number of objects in this node's inventory.
     public var inventoryCount: Int { snapshot.withLock { $0.inventoryCount } }
     public var revocationNumber: UInt64 { snapshot.withLock { $0.revocationNumber } }
+    /// Whether `completeRevocations` has a list to sign.
+    package var hasOmittedRevocations: Bool { snapshot.withLock { $0.hasOmittedRevocations } }
     /// The age of the newest revocation list by the trusted clock, or nil if there is none.
     public var revocationAge: Duration? {
         snapshot.withLock { snapshot in
@@ -288,6 +291,30 @@ public final class GossipService: Sendable {
             return cluster.known.filter(cluster.isAdmitted).compactMap {
                 cluster[$0].certifiedRecord.certificate
             }
+        }
+    }
+
+    /// Returns the certificates that the root may renew without an operator, this node's first.
+    package func renewableCertificates() async -> [NodeCertificate] {
+        await onLoop { $0.core.cluster.renewable }
+    }
+
+    /// Applies a new revocation list that also has the entries of the other lists that this node has seen.
+    /// - Returns: false if no entry is missing, or if they do not fit into one list.
+    package func completeRevocations(root: NodeKey, now: Date) async -> Bool {
+        await onLoop { running in
+            let trust = running.core.cluster.trust
+            guard !trust.divergentLists.isEmpty, let last = trust.revocations else { return false }
+            let serials = Set(last.serials + trust.divergentLists.flatMap(\.serials))
+            let keys = Set(last.keys + trust.divergentLists.flatMap(\.keys))
+            guard max(serials.count, keys.count) <= RevocationList.entryLimit, last.number < .max else {
+                return false
+            }
+            let list = RevocationList(
+                cluster: last.cluster, number: last.number + 1, issued: now, serials: serials, keys: keys,
+                root: root)
+            self.input(.revocations(list))
+            return true
         }
     }
 
@@ -448,6 +475,7 @@ public final class GossipService: Sendable {
             $0.soleNeighbor = running.core.soleNeighbor(now: now)
             $0.inventoryCount = running.core.inventoryCount
             $0.revocationNumber = running.core.cluster.trust.revocations?.number ?? 0
+            $0.hasOmittedRevocations = !running.core.cluster.trust.divergentLists.isEmpty
             $0.revocationsIssued = running.core.cluster.trust.revocations?.issued
             $0.trusted = running.core.clock.floor
             $0.certifiedRecord = running.core.certifiedRecord

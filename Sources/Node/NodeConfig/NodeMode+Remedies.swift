@@ -16,11 +16,10 @@ extension NodeMode {
 
 /// The remedies that depend on how the cluster is formed.
 extension NodeMode.Cluster {
-    /// How this node becomes a member again, if its peers reject it or its certificate expires.
+    /// How this node becomes a member again, if its peers reject it.
     package var admissionRemedy: String {
         switch self {
-        case .invitation:
-            "create a token with `edgenode cluster invite`; then stop this node, run `edgenode cluster leave`, and join with the token"
+        case .invitation: "\(leavingSteps), and join with the token"
         case .kubernetes: "remove node.key and cluster/ from the data directory, then delete this pod"
         case .memberList: "add this node's key to [[cluster.member]] on every member, and reload them"
         case .site(_, let name, _):
@@ -31,11 +30,21 @@ extension NodeMode.Cluster {
     /// How this node becomes a member again after a rejection. A new token does not help a revoked key.
     /// - Parameter reason: the text of the rejection, which may come from a peer.
     package func readmissionRemedy(after reason: String) -> String {
-        guard case .invitation = self, reason.contains(TrustError.revoked(serial: nil).description) else {
-            return admissionRemedy
+        guard case .invitation = self else { return admissionRemedy }
+        if reason.contains(TrustError.expiryNotice) {
+            return
+                "copy the cluster's root key to cluster/root.key in the data directory of a member, and restart that "
+                + "member without cluster.strict_expiry until it has renewed the certificates"
         }
-        return "create a token with `edgenode cluster invite`; then stop this node, run "
-            + "`edgenode cluster leave`, delete node.key in its data directory, and join with the token"
+        guard reason.contains(TrustError.revoked(serial: nil).description) else { return admissionRemedy }
+        return "\(leavingSteps), delete node.key in its data directory, and join with the token"
+    }
+
+    /// The first steps of joining again by invitation.
+    private var leavingSteps: String {
+        "create a token with `edgenode cluster invite`, with this node's --zone and --role; then stop this node, "
+            + (tokenFile == nil ? "" : "remove cluster.join_token_file from its configuration, ")
+            + "run `edgenode cluster leave`"
     }
 
     /// How a cloned machine gets a key of its own.

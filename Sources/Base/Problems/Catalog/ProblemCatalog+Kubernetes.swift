@@ -195,7 +195,10 @@ extension ProblemCode {
         "join_token_ignored", .warning,
         summary: "the join token is for another cluster",
         text: "the token in {subject} has no effect, because this node is in another cluster",
-        remedy: "to join the token's cluster, stop the node, move {directory} away, and start it")
+        remedy: """
+            to move the node and its content to the token's cluster, run `sudo cat {subject:shell} | sudo edgenode join - --replace`; \
+            to stay, delete the file and restart the node
+            """)
 
     package static let joinTokenExpired = ProblemCode(
         "join_token_expired", .error,

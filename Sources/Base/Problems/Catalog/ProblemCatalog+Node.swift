@@ -202,11 +202,12 @@ extension ProblemCode {
 
     package static let clusterCertificateExpiring = ProblemCode(
         "cluster_certificate_expiring", .warning,
-        summary: "the node's cluster certificate expires within 30 days, or has expired",
+        summary:
+            "`cluster.strict_expiry` is set, and the node's cluster certificate expires within 30 days or has expired",
         text: "the validity of this node's cluster certificate ends on {day}",
         remedy: """
-            create a token with `edgenode cluster invite`; then stop this node, run `edgenode cluster leave`, and \
-            join with the token
+            copy the cluster's root key to cluster/root.key in the data directory of a running member, which then renews \
+            the certificates; if the day has passed, also restart that member without cluster.strict_expiry until it has
             """,
         isPublic: true)
 

@@ -111,6 +111,17 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
         return .now - start
     }
 
+    /// Makes a handshake with the node at an address.
+    /// - Returns: the reason if one side rejects the other; nil after any other result.
+    package func refusal(at endpoint: Endpoint) async -> String? {
+        do throws(PeerFailure) {
+            try await dial(endpoint, expecting: nil).channel.close(promise: nil)
+        } catch {
+            if case .refused(let reason) = error { return reason }
+        }
+        return nil
+    }
+
     /// Closes all connections to a peer that is no longer a member or sent bad data.
     package func drop(_ peer: NodeID) {
         let sessions = state.withLock { $0.sessions.removeValue(forKey: peer) ?? [] }

@@ -184,9 +184,8 @@ package struct KubernetesMembership: Sendable {
             return Change(
                 token: try keys.token(for: enrollment, isHeadOffice: secret.isHeadOffice), keys: keys)
         }
-        if certificate.expires.timeIntervalSince(enrollment.now()) < ClusterEnrollment.certificateLife / 2 {
-            _ = await gossip.applyCertificate(
-                try enrollment.renew(certificate, roles: certificate.roles, root: keys.rootKey))
+        if enrollment.isDueForRenewal(certificate.expires) {
+            _ = await gossip.applyCertificate(try enrollment.extend(certificate, root: keys.rootKey))
         }
         return nil
     }

@@ -43,6 +43,14 @@ extension ClusterDirectory {
         try PrivateFile.write(writer.bytes + (keyring.roots?.carried?.encoded ?? []), to: rotations)
     }
 
+    /// A further line for a message about a missing root key. It is empty unless this node could move to a new cluster.
+    package var lostRootKeyAdvice: String {
+        guard isJoined, !isGenerated else { return "" }
+        return
+            "\nif the key is lost, run `sudo edgenode cluster init --replace` on one member, and the command that it "
+            + "prints on the others; see \"A lost root key\" in docs/clusters.md"
+    }
+
     /// Loads the root key, and completes its replacement if a rotation was interrupted.
     /// - Parameter current: the root that the key must be, if that is known.
     func loadRootKey(_ current: NodeID?) throws(CommandFailure) -> NodeKey {
@@ -54,12 +62,14 @@ extension ClusterDirectory {
             throw CommandFailure(
                 .noInput,
                 "cannot load the cluster's root key \(rootKey) (\(error)); copy it here temporarily from the machine where `edgenode cluster init` was run, or from where you keep it, and give it the owner of the data directory and mode 600"
+                    + lostRootKeyAdvice
             )
         }
         guard current ?? key.id == key.id else {
             throw CommandFailure(
                 .usage,
-                "\(rootKey) is the root key of another cluster, or has been rotated; use the current one")
+                "\(rootKey) is the root key of another cluster, or has been rotated; use the current one"
+                    + lostRootKeyAdvice)
         }
         return key
     }

@@ -10,9 +10,11 @@ package struct ClusterDirectory: Sendable {
     package let path: String
     let data: DataDirectory
 
-    package init(_ folder: DataDirectory) {
+    package init(_ folder: DataDirectory) { self.init(folder, name: "cluster") }
+
+    init(_ folder: DataDirectory, name: String) {
         data = folder
-        path = folder.path + "/cluster"
+        path = "\(folder.path)/\(name)"
     }
 
     /// The root's private key. It exists on the node that created the cluster, until it is moved to a safe
@@ -69,6 +71,9 @@ package struct ClusterDirectory: Sendable {
         }
     }
 
+    /// Returns nil if the gossip state is missing or unreadable.
+    func readState() -> [UInt8]? { try? PrivateFile.read(state, limit: 64 << 20) }
+
     // MARK: the secret
 
     package func readSecret() throws(CommandFailure) -> ClusterSecret { try Self.readSecret(secret) }
@@ -103,7 +108,7 @@ package struct ClusterDirectory: Sendable {
 
     /// Returns the newer of the lists in the revocation file and in the gossip state.
     package func readRevocations() throws(CommandFailure) -> RevocationList? {
-        let kept = (try? PrivateFile.read(state, limit: 64 << 20)).flatMap(GossipCore.keptRevocations)
+        let kept = readState().flatMap(GossipCore.keptRevocations)
         guard access(revocations, F_OK) == 0 else { return kept }
         do throws(CommandFailure) {
             let written = try readRevocationFile()

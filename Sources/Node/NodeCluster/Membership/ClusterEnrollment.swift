@@ -20,12 +20,36 @@ package struct ClusterEnrollment: Sendable {
 
     /// Creates the root key and the cluster secret, and makes this node the first member, which its zone trusts.
     package func makeCluster(zone: Zone, roles: Roles) throws(CommandFailure) -> ClusterID {
-        guard !folder.isJoined, access(folder.rootKey, F_OK) != 0 else {
+        guard !folder.isJoined else {
             throw CommandFailure(
                 .cannotCreate,
                 "this node is already in a cluster; restart it if it was running when it joined. "
+                    + "If the cluster's root key is lost, --replace moves this node and its content to a new cluster. "
                     + folder.leaving("create another cluster"))
         }
+        guard access(folder.rootKey, F_OK) != 0 else {
+            throw CommandFailure(
+                .cannotCreate, "\(rootKeyWithoutMembership). " + folder.leaving("create another cluster"))
+        }
+        let token = try createKeys(zone: zone, roles: roles)
+        do {
+            try StoreOwnerRecord.noteCreation(ofCluster: "\(ClusterID(root: token.root))", in: folder.data)
+        } catch {
+            unlink(folder.rootKey)
+            throw CommandFailure(.cannotCreate, "\(error)")
+        }
+        try accept(token)
+        return ClusterID(root: token.root)
+    }
+
+    /// The root key alone does not make a member, because handshakes also need the cluster's secret.
+    private var rootKeyWithoutMembership: String {
+        "this node has a root key, but is not a member of its cluster; copy \(folder.rootKey) to a member, run "
+            + "`edgenode cluster invite` there, and join with the token here"
+    }
+
+    /// Saves the root key of a new cluster, and returns the token of its first member.
+    func createKeys(zone: Zone, roles: Roles) throws(CommandFailure) -> ClusterToken {
         try folder.create()
         let root: NodeKey
         do { root = try NodeKeyFile.create(at: folder.rootKey) } catch {
@@ -33,17 +57,9 @@ package struct ClusterEnrollment: Sendable {
         }
         let secret: ClusterSecret
         do { secret = try ClusterSecret.generate() } catch { throw CommandFailure(.unavailable, "\(error)") }
-        let token = try invitation(
+        return try invitation(
             root: root, first: root.id, secret: secret, seeds: [], zone: zone,
             roles: roles.union(.trustedInZone), valid: 3600)
-        do {
-            try StoreOwnerRecord.noteCreation(ofCluster: "\(ClusterID(root: root.id))", in: folder.data)
-        } catch {
-            unlink(folder.rootKey)
-            throw CommandFailure(.cannotCreate, "\(error)")
-        }
-        try accept(token)
-        return ClusterID(root: root.id)
     }
 
     /// Creates a join token for one node, or for many. It passes on this node's `trustedInZone`, unless `roles`
@@ -91,21 +107,31 @@ package struct ClusterEnrollment: Sendable {
         guard ClusterID(root: first) == certificate.cluster else {
             throw CommandFailure(.usage, "\(folder.rootKey) is the root key of another cluster")
         }
-        return try renew(certificate, roles: roles, root: root)
-    }
-
-    func renew(_ certificate: NodeCertificate, roles: Roles, root: NodeKey) throws(CommandFailure)
-        -> NodeCertificate
-    {
-        let oneTime = try key(Blake2b.random(32))
         // The newer certificate wins, so this one must be newer even if the first was issued with a wrong
         // clock.
-        let now = max(now(), certificate.invitation.issued.addingTimeInterval(1))
+        let issued = max(now(), certificate.invitation.issued.addingTimeInterval(1))
+        return try reissue(certificate, roles: roles, issued: issued, root: root)
+    }
+
+    /// Whether a certificate with this end has passed half of its life.
+    func isDueForRenewal(_ end: Date) -> Bool { end.timeIntervalSince(now()) < Self.certificateLife / 2 }
+
+    /// Issues a certificate that only restarts the membership period. It is dated just after the one that it replaces, so
+    /// it cannot undo a change of roles that this node has missed.
+    func extend(_ certificate: NodeCertificate, root: NodeKey) throws(CommandFailure) -> NodeCertificate {
+        let issued = certificate.invitation.issued.addingTimeInterval(1)
+        return try reissue(certificate, roles: certificate.roles, issued: issued, root: root)
+    }
+
+    private func reissue(_ certificate: NodeCertificate, roles: Roles, issued: Date, root: NodeKey)
+        throws(CommandFailure) -> NodeCertificate
+    {
+        let oneTime = try key(Blake2b.random(32))
         let invitation = InvitationCertificate(
             cluster: certificate.cluster, key: oneTime.id, serial: certificate.serial, zone: certificate.zone,
-            roles: roles, issued: now, joinBy: now,
-            expires: now.addingTimeInterval(Self.certificateLife), root: root)
-        return NodeCertificate(invitation: invitation, node: certificate.node, joined: now, key: oneTime)
+            roles: roles, issued: issued, joinBy: issued,
+            expires: max(now(), issued).addingTimeInterval(Self.certificateLife), root: root)
+        return NodeCertificate(invitation: invitation, node: certificate.node, joined: issued, key: oneTime)
     }
 
     /// Makes this node a member without contacting any other node.
@@ -115,6 +141,7 @@ package struct ClusterEnrollment: Sendable {
                 .cannotCreate,
                 "this node is already in a cluster; restart it if it was running when it joined. "
                     + "If it is the token's cluster, --if-missing accepts that. "
+                    + "If the token's cluster replaces it, --replace moves this node and its content there. "
                     + folder.leaving("join another cluster, or this one again")
                     + "\nIf this node's key was revoked, also delete node.key in its data directory.")
         }
@@ -200,10 +227,14 @@ package struct ClusterEnrollment: Sendable {
         return list
     }
 
+    /// Whether this node has the current root key of its cluster.
+    package var hasRootKey: Bool { (try? rootKey()) != nil }
+
     /// Returns the current root key, and the first root, which identifies the cluster.
     private func rootKey() throws(CommandFailure) -> (key: NodeKey, first: NodeID) {
         guard let first = try? ClusterMembership.read(folder.membership).root else {
             let key = try folder.loadRootKey(nil)
+            guard folder.isJoined else { throw CommandFailure(.noInput, rootKeyWithoutMembership) }
             return (key, key.id)
         }
         return (try folder.loadRootKey(try folder.readKeyring(root: first).roots?.current), first)

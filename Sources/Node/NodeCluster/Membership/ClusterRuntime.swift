@@ -24,6 +24,7 @@ package final class ClusterRuntime: Sendable {
     package let network: PeerNetwork
     package let connectivityProbes: PeerProber
     package let rotation: RotationService
+    package let rootKeyService: RootKeyService
     /// Nil unless the members are the nodes of an enrolled site.
     package let neighbors: SiteNeighbors?
     /// Whether the node knew any peer addresses at startup.
@@ -92,6 +93,7 @@ package final class ClusterRuntime: Sendable {
         running = Running()
         rotation = RotationService(
             gossip: gossip, network: network, connections: connections, files: files, logger: logger)
+        rootKeyService = RootKeyService(gossip: gossip, files: files, logger: logger)
         connectivityProbes = PeerProber(gossip: gossip, connections: connections)
         if case .site = configuration.mode.cluster {
             neighbors = SiteNeighbors(gossip: gossip, connections: connections, logger: logger)
@@ -99,6 +101,9 @@ package final class ClusterRuntime: Sendable {
             neighbors = nil
         }
     }
+
+    /// Whether this node rejects expired certificates.
+    package var hasStrictExpiry: Bool { settings.strictExpiry }
 
     /// The salt of the names that members announce.
     var nameSalt: UInt32 { HashedNames.salt(of: credentials.cluster) }
@@ -237,8 +242,10 @@ package final class ClusterRuntime: Sendable {
         NIOThreadPool.singleton.submit { _ in
             do throws(CommandFailure) {
                 var membership = try ClusterMembership.read(files.membership)
+                let hasNewRoles = membership.certificate.roles != certificate.roles
                 membership.certificate = certificate
                 try membership.write(to: files.membership)
+                guard hasNewRoles else { return }
                 logger.notice("this node's roles changed", metadata: ["roles": "\(certificate.roles)"])
             } catch {
                 logger.error("failed to save this node's new certificate: \(error)")

@@ -35,6 +35,6 @@ extension NodeConfiguration {
         guard case .cluster(let token)? = try? JoinTokenFile(tokenFile),
             let own = try? ClusterMembership.read(files.membership), own.root != token.root
         else { return nil }
-        return Problem(.joinTokenIgnored, subject: tokenFile, ["directory": files.path])
+        return Problem(.joinTokenIgnored, subject: tokenFile)
     }
 }

@@ -89,6 +89,8 @@ package struct ClusterSummary: Codable, Sendable {
     package var refusedBy: [RefusedBy]?
     /// The addresses at which other machines use this node's key.
     var ownKeyPlaces: [String]?
+    /// True if the node rejects expired certificates; otherwise nil.
+    package var strictExpiry: Bool?
 
     package struct Refused: Codable, Sendable {
         package var node: String
@@ -142,7 +144,8 @@ extension ClusterRuntime: ClusterAdministration {
             },
             refusedBy: gossip.refusedBy.map { .init(address: "\($0)", reason: mode.correctingAdvice(in: $1)) }
                 .sorted { $0.address < $1.address },
-            ownKeyPlaces: gossip.ownKeyPlaces.isEmpty ? nil : gossip.ownKeyPlaces.map { "\($0)" })
+            ownKeyPlaces: gossip.ownKeyPlaces.isEmpty ? nil : gossip.ownKeyPlaces.map { "\($0)" },
+            strictExpiry: hasStrictExpiry ? true : nil)
     }
 
     /// The peers as shown in the metrics and the status.

@@ -8,7 +8,9 @@ extension StoreHandover {
         let cluster = ClusterDirectory(DataDirectory(configuration.node.dataDirectory))
         // A member list and the Secret of a chart's pods are part of the node's own configuration.
         guard configuration.mode.cluster.list == nil, cluster.isJoined, !cluster.isGenerated else {
-            self.init(configuration, membership: .absent)
+            // A move that was interrupted has left neither cluster in place.
+            let isMoving = configuration.mode.cluster.list == nil && cluster.next.isJoined
+            self.init(configuration, membership: isMoving ? .unreadable : .absent)
             return
         }
         let root = try? ClusterMembership.read(cluster.membership).root

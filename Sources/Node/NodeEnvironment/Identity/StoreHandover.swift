@@ -35,7 +35,8 @@ package struct StoreHandover: Sendable {
             if case .client = record.owner { owner = record.owner } else { owner = .client(key: nil) }
         case (.enrolled(let enrollment), _): owner = .site(id: enrollment.profile.site.id)
         case (.corrupt, _), (.absent, .unreadable): owner = nil
-        case (.absent, .member(let id)): owner = id == record.createdCluster ? .machine : .cluster(id: id)
+        case (.absent, .member(let id)):
+            owner = record.movedClusters?[id] ?? (id == record.createdCluster ? .machine : .cluster(id: id))
         case (.absent, .absent): owner = .machine
         }
     }
@@ -44,16 +45,28 @@ package struct StoreHandover: Sendable {
     /// identity changes. Blocks.
     package func recordOwner() throws(CommandFailure) {
         guard record.owner == nil, access(folder.store, F_OK) == 0 else { return }
-        do { try save(owner ?? .unknown) } catch {
-            throw CommandFailure(
-                .cannotCreate,
-                "cannot save \(folder.storeOwner): \(error); make the disk writable, and try again")
-        }
+        do { try save(owner ?? .unknown) } catch { throw failure(saving: error) }
     }
 
     /// The same at a start, which changes no identity. Damaged files therefore leave the record for a later start.
     package func recordKnownOwner() throws(CommandFailure) {
         if owner != nil { try recordOwner() }
+    }
+
+    /// Makes the present identity that of a member of another cluster too, so that moving there neither withholds content
+    /// nor restores any. Blocks.
+    package func keepOwner(inCluster id: String) throws(CommandFailure) {
+        try recordOwner()
+        guard let owner else { return }
+        var current = StoreOwnerRecord(in: folder)
+        current.movedClusters = (current.movedClusters ?? [:]).merging([id: owner]) { $1 }
+        do { try current.save(in: folder) } catch { throw failure(saving: error) }
+    }
+
+    private func failure(saving error: any Error) -> CommandFailure {
+        CommandFailure(
+            .cannotCreate, "cannot save \(folder.storeOwner): \(error); make the disk writable, and try again"
+        )
     }
 
     /// Withholds the private content of the store's previous owner, and restores that of the present one. An interrupted

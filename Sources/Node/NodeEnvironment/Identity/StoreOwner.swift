@@ -32,12 +32,15 @@ package struct StoreOwnerRecord: Codable, Equatable, Sendable {
     var owner: StoreOwner?
     /// The ID of the cluster that this node has created.
     var createdCluster: String?
+    /// The owner that the node has kept in each cluster to which it has moved, by the cluster's ID.
+    var movedClusters: [String: StoreOwner]?
 
     init(in folder: DataDirectory) {
         do {
             let saved = try Self.file(in: folder).read()
             owner = saved?.owner
             createdCluster = saved?.createdCluster
+            movedClusters = saved?.movedClusters
         } catch {
             owner = .unknown
         }

@@ -12,7 +12,8 @@ import class FoundationEssentials.FileManager
 package struct SecretPermissions {
     /// The node's own entries in the data directory, which may be shared with other files.
     private static let directories: Set = [
-        "cluster", "tls", "site", "client", "fleet", "identity", "webhooks", "last-good-configuration",
+        "cluster", "next-cluster", "tls", "site", "client", "fleet", "identity", "webhooks",
+        "last-good-configuration",
         DiskReserve.directoryName,
     ]
     private static let prefixes = [

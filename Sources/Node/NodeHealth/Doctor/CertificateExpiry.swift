@@ -13,9 +13,9 @@ package enum CertificateExpiry {
             end <= now ? .tlsCertificateExpired : .tlsCertificateExpiring, ["day": TrustError.day(end)])
     }
 
-    /// Peers accept an expired certificate unless they set `cluster.strict_expiry`, so it is only a warning.
-    package static func problem(ofCluster end: Date, now: Date) -> Problem? {
-        guard end.timeIntervalSince(now) < clusterNotice else { return nil }
+    /// - Parameter isStrict: `cluster.strict_expiry`, without which the date has no effect.
+    package static func problem(ofCluster end: Date, now: Date, isStrict: Bool) -> Problem? {
+        guard isStrict, end.timeIntervalSince(now) < clusterNotice else { return nil }
         return Problem(.clusterCertificateExpiring, ["day": TrustError.day(end)])
     }
 }

@@ -89,13 +89,14 @@ package struct ClusterChecks {
         case .success(let admission):
             guard let end = admission.expires else { break }
             let day = TrustError.day(end)
-            if CertificateExpiry.problem(ofCluster: end, now: now) == nil {
-                findings.append(.good("certificate", "valid until \(day)"))
+            if let problem = CertificateExpiry.problem(ofCluster: end, now: now, isStrict: trust.strictExpiry)
+            {
+                findings.append(Finding("certificate", problem))
             } else {
-                let text = end < now ? "expired on \(day)" : "valid until \(day)"
-                findings.append(
-                    .warning("certificate", text, mode.admissionRemedy).reporting(.clusterCertificateExpiring)
-                )
+                let text =
+                    end < now
+                    ? "accepted after \(day), because cluster.strict_expiry is off" : "valid until \(day)"
+                findings.append(.good("certificate", text))
             }
         }
         // `setup --add-node` needs the key on the nodes of a head office.
@@ -104,7 +105,7 @@ package struct ClusterChecks {
             findings.append(
                 .warning(
                     "root key", "\(folder.rootKey) is on this machine",
-                    "once all nodes have joined, move this file off the machine: it is needed only to invite and revoke nodes"
+                    "once all nodes have joined, move this file off the machine: it is needed only to invite, revoke and renew members, and if it is lost, they must move to a new cluster"
                 ))
         }
         return findings

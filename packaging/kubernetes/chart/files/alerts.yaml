@@ -75,15 +75,17 @@ groups:
           description: >-
             The content was tampered with or republished under the same name. It was not served. See the audit log for
             its name.
+      # A node reports the problem only with cluster.strict_expiry, without which the cluster certificate's date has no effect.
       - alert: EdgenodeCertificateEnds
         expr: >-
           edgenode_certificate_expiry_timestamp_seconds{certificate="tls"} - time() < 14 * 86400
           or edgenode_certificate_expiry_timestamp_seconds{certificate="cluster"} - time() < 30 * 86400
+          and on (instance) edgenode_problem{code="cluster_certificate_expiring"}
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: For tls, renew the certificate configured in [tls]. For cluster, invite the node again.
+          description: For tls, renew the certificate configured in [tls]. For cluster, copy the root key to a running member.
       - alert: EdgenodeUpstreamAway
         expr: edgenode_upstream_healthy == 0
         for: 2h
