@@ -24,6 +24,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     checkClientLink(input, key: key)
     checkClientNodeLists(input, key: key)
     checkNeighborState(input)
+    checkReleaseLedger(input)
     var delivery = Rollout.Delivery()
     delivery.targets = [SiteSelector(rawValue: "*")]
     var rollout = Rollout("till", after: nil, Rollout.Content(), delivery, now: 1)

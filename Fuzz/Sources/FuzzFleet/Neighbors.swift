@@ -12,3 +12,12 @@ func checkNeighborState(_ input: [UInt8]) {
     let encoded = (try? JSONCoding.encode(state)) ?? []
     precondition((try? JSONCoding.decode(NeighborState.self, from: encoded)) == state)
 }
+
+/// Parses the input as the records that a head office keeps of its sites.
+func checkReleaseLedger(_ input: [UInt8]) {
+    guard let ledger = try? ReleaseLedger(parsing: ReleaseLedger().encoded + input) else { return }
+    precondition((try? ReleaseLedger(parsing: ledger.encoded)) == ledger)
+    var merged = ledger
+    merged.merge(ledger)
+    precondition((try? ReleaseLedger(parsing: merged.encoded)) == merged)
+}

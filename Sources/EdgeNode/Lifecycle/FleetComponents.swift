@@ -50,6 +50,7 @@ struct FleetComponents: Sendable {
         service = FleetService(
             directory: folder.fleet, records: records, Self.environment(serving, parts),
             Self.office(serving, persistent), logger: logger)
+        persistent.releasedTags.connect(service.site.tagAuthority)
         // The cluster must not keep the service alive, which refers to it.
         persistent.cluster?.neighbors?.onUnknownKey { [weak site = service.site] in site?.reportNow() }
         serving.clients.accessControls.verifiedCredentials.store?.connect { await keeper.keeps($0) }
@@ -101,6 +102,12 @@ struct FleetComponents: Sendable {
         environment.hasUnreachableUpstream = {
             [upstreams = serving.upstreams, cluster = parts.persistent.cluster] in
             upstreams.hasOutage(parentOutages: $0, cluster: cluster)
+        }
+        if let nodes = parts.persistent.siteNodes {
+            environment.siteContact = {
+                nodes.status == .removed ? .removed : nodes.isDown ? .down : .answers
+            }
+            environment.searchSite = { await nodes.prepareRequest() }
         }
         return environment
     }

@@ -79,6 +79,7 @@ struct RegistryComponents: Sendable {
             settings: settings, audit: persistent.audit, failures: persistent.failures,
             hosting: persistent.hosting,
             pulls: configuration.completesImages ? persistent.completer.pulls : nil,
+            tags: persistent.releasedTags,
             logger: logger)
         coordinator.store.keepPinnedImagesWhole()
     }

@@ -55,6 +55,7 @@ struct PersistentComponents: Sendable {
     let failures = ServingFailures()
     let containerdLogins = ContainerdLogins()
     let linkChannel = LinkChannel()
+    let releasedTags = TagAuthoritySlot()
     let removals = RemovalWatcher()
     let preloads = PreloadRegistry()
     let pullCheck = PullCheck()

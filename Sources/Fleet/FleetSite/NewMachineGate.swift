@@ -1,8 +1,8 @@
 import HTTPFront
 import Support
 
-/// Delays pulls by tag until a new machine has the released tags. The parent's tags may point to a candidate, or to a
-/// build that was rolled back.
+/// Delays pulls by tag until a new machine has the released tags. The parent's tags may point to a candidate, to a
+/// build that was rolled back, or to one that the site has not activated.
 package struct NewMachineGate: Responder {
     private static let timeout = Duration.seconds(20)
 

@@ -2,6 +2,7 @@ import FleetModel
 import FleetPlan
 import Gossip
 import Logging
+import Prefetch
 import Problems
 import Support
 import Upstream
@@ -17,6 +18,7 @@ package final class SiteService: Sendable {
     private let records: SiteRecords
     private let agent: SiteAgent
     private let reporter: Reporter
+    private let tags: ReleasedTags
     private let logger: Logger
 
     /// Blocks.
@@ -47,8 +49,11 @@ package final class SiteService: Sendable {
         reporter = Reporter(
             library, agent: agent, runs: runs, table: table, clientNodes: clientNodes.table, environment,
             logger: logger)
+        tags = ReleasedTags(records, follower: follower, environment)
         watchRollouts()
     }
+
+    package var tagAuthority: any TagAuthority { tags }
 
     package var claimResponder: ClaimResponder { ClaimResponder(records) }
 
@@ -66,6 +71,7 @@ package final class SiteService: Sendable {
 
     package func configure(_ next: FleetEnvironment) {
         environment.update { $0 = next }
+        tags.forgetNames()
         agent.wake()
         reporter.link.send(.configurationChanged)
     }
@@ -86,7 +92,9 @@ package final class SiteService: Sendable {
 
     /// Must be called before the node serves its first pull.
     package func restoreTags() async {
-        if !environment.value.isClientNode { await agent.restoreTags() }
+        guard !environment.value.isClientNode else { return }
+        await agent.restoreTags()
+        tags.beginStart()
     }
 
     /// Runs until the task is cancelled.
@@ -99,8 +107,14 @@ package final class SiteService: Sendable {
         async let applying: Void = applySettingsOfRollouts(apply)
         async let saving: Void = clientNodes.keepSaved()
         async let _: Void = reporter.neighbors.run { try await host.adopt($0) }
+        async let _: Void = catchUp()
         await driver.run()
         _ = await (installing, applying, saving)
+    }
+
+    private func catchUp() async {
+        if !records.records.value.isEmpty { await reporter.neighbors.catchUp() }
+        tags.endStart()
     }
 
     private func installRollouts() async {
@@ -138,6 +152,9 @@ package final class SiteService: Sendable {
         reporter.releaseOffer(of: name, clientRevision: clientRevision)
     }
 
+    /// Whether this node has been offered the rollout's list if it targets the site.
+    package func wouldHaveList(of name: String) -> Bool { reporter.wouldHaveList(of: name) }
+
     // MARK: new machines
 
     var mayBeNewMachine: Bool {
@@ -167,8 +184,9 @@ package final class SiteService: Sendable {
         guard let initial else { return lists.isEmpty && isReporting }
         return initial.contains { name in
             guard let list = lists[name] else { return isReporting }
-            return list.signer != node && (!list.rollout.promoted || list.rollout.restores != nil)
-                && !agent.progress.value.started.contains(name)
+            let mayDiffer =
+                !list.rollout.promoted || list.rollout.restores != nil || agent.hasOtherRecords(of: name)
+            return list.signer != node && mayDiffer && !agent.progress.value.started.contains(name)
         }
     }
 

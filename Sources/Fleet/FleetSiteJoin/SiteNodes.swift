@@ -90,6 +90,9 @@ package final class SiteNodes: Sendable {
 
     // MARK: choosing a node
 
+    /// Brings `status` up to date, as a request does.
+    package func prepareRequest() async { _ = try? await connection() }
+
     /// Returns the connection to the node in use. During an outage it fails almost at once.
     func connection() async throws(UpstreamFailure) -> SiteNodeConnection {
         switch status {

@@ -24,12 +24,14 @@ final class ManifestEndpoint: Sendable {
     private let regressions: TagRegressionCheck
     private let coordinator: FetchCoordinator
     private let pulls: PullTracker?
+    private let tags: TagAuthoritySlot
     private let audit: any AuditLog
 
     init(
         access: RepositoryAccess, names: NamePuller, manifests: ManifestFetch, manifestStore: ManifestStore,
-        pulls: PullTracker?, audit: any AuditLog
+        pulls: PullTracker?, tags: TagAuthoritySlot, audit: any AuditLog
     ) {
+        self.tags = tags
         self.pulls = pulls
         (self.access, self.names, self.manifests) = (access, names, manifests)
         (self.manifestStore, self.coordinator, self.audit) = (manifestStore, manifestStore.coordinator, audit)
@@ -51,7 +53,8 @@ final class ManifestEndpoint: Sendable {
         if case .tag(let mutable) = reference {
             guard coordinator.isFresh(cached, for: admitted.freshFor(mutable)),
                 !admitted.request.wantsRenewal,
-                AcceptList(admitted.request.headers).accepts(cached.contentType)
+                AcceptList(admitted.request.headers).accepts(cached.contentType),
+                tags.authority?.permits(cached.digest, for: name) != false
             else { return nil }
             tag = mutable
         }
@@ -108,7 +111,30 @@ final class ManifestEndpoint: Sendable {
 
     // MARK: by tag
 
+    /// A tag that a rollout decides is fetched by its digest, so no source can answer with another build.
     private func manifest(_ tag: Tag, _ admitted: AdmittedRequest) async throws(RegistryError) -> Found {
+        let name = admitted.repository.referenceName(of: tag)
+        guard let authority = tags.authority, let ruling = await authority.ruling(on: name) else {
+            return try await resolve(tag, admitted)
+        }
+        var digest = ruling.digest
+        if ruling.isProvisional {
+            let answer: Result<Found, RegistryError>
+            do { answer = .success(try await resolve(tag, admitted)) } catch {
+                if error.isOwnDenial { throw error }
+                answer = .failure(error)
+            }
+            let answered = try? answer.get().content.reference.digest
+            guard answered != digest, let decided = await authority.review(name), decided != answered else {
+                return try answer.get()
+            }
+            digest = decided
+        }
+        try await access.enforcePolicy(on: .image(admitted.repository, tag: tag, digest: digest))
+        return (try await manifest(digest, allowedFor: admitted), nil)
+    }
+
+    private func resolve(_ tag: Tag, _ admitted: AdmittedRequest) async throws(RegistryError) -> Found {
         let repository = admitted.repository
         let cached = await manifestStore.manifest(repository.referenceName(of: tag))
         let known = cached?.reference.digest
@@ -219,8 +245,14 @@ final class ManifestEndpoint: Sendable {
     private func manifest(_ digest: Digest, _ admitted: AdmittedRequest) async throws(RegistryError)
         -> NamedContent
     {
+        try await access.enforcePolicy(on: .image(admitted.repository, tag: nil, digest: digest))
+        return try await manifest(digest, allowedFor: admitted)
+    }
+
+    private func manifest(_ digest: Digest, allowedFor admitted: AdmittedRequest) async throws(RegistryError)
+        -> NamedContent
+    {
         let repository = admitted.repository
-        try await access.enforcePolicy(on: .image(repository, tag: nil, digest: digest))
         if let cached = await manifestStore.manifest(repository.referenceName(of: digest)) {
             let probe = manifests.probe(.digest(digest), of: repository)
             try await access.demand(cached.reference, admitted, probe: probe)

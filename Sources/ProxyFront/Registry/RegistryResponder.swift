@@ -54,6 +54,7 @@ public final class RegistryResponder: Responder {
         verifiedCredentials: VerifiedCredentialCache = VerifiedCredentialCache(),
         settings: RegistryServerSettings = RegistryServerSettings(), audit: any AuditLog = NoAuditLog(),
         failures: ServingFailures = ServingFailures(), hosting: HostingService, pulls: PullTracker? = nil,
+        tags: TagAuthoritySlot = TagAuthoritySlot(),
         logger: Logger
     ) {
         self.pulls = pulls
@@ -85,7 +86,7 @@ public final class RegistryResponder: Responder {
             manifests: ManifestFetch(
                 source: source, access: rights, refusals: refusals, coordinator: coordinator,
                 retryPauses: settings.retryPauses),
-            manifestStore: manifestStore, pulls: pulls, audit: audit)
+            manifestStore: manifestStore, pulls: pulls, tags: tags, audit: audit)
         blobs = BlobEndpoint(
             source: source, access: rights, manifestStore: manifestStore, settings: settings, audit: audit,
             logger: logger)

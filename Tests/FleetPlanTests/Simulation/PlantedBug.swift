@@ -8,7 +8,8 @@ enum PlantedBug: CaseIterable {
     case hidesFaultsOfActive, skipsRepairs
     case stocksOnePlatform, hidesMissingContent
     case runsForEachRevision, runsOutsideWindow
-    case ignoresListsOfNeighbors, keepsRollbackOnItsNode
+    case ignoresListsOfNeighbors, keepsRollbackOnItsNode, headOfficeKeepsNoRecords, installsBeforeMerge
+    case pullsIgnoreRecords
     case parentPassesNoProfile
     case activatesPartialDownload, switchesHalfOfARevision
     case reportsOldProgress, ignoresWindow, takesAllForCanaries, promotesWithoutRuns
@@ -21,7 +22,10 @@ enum PlantedBug: CaseIterable {
         case .hidesFaultsOfActive, .skipsRepairs: .activeRelease
         case .stocksOnePlatform, .hidesMissingContent: .headOfficeStock
         case .runsForEachRevision, .runsOutsideWindow: .runs
-        case .ignoresListsOfNeighbors, .keepsRollbackOnItsNode: .siteAgreement
+        case .ignoresListsOfNeighbors, .keepsRollbackOnItsNode, .headOfficeKeepsNoRecords,
+            .installsBeforeMerge:
+            .siteAgreement
+        case .pullsIgnoreRecords: .releasedTags
         case .parentPassesNoProfile: .regionalParent
         case .activatesPartialDownload, .switchesHalfOfARevision: .consistentTags
         case .reportsOldProgress: .truthfulStatus

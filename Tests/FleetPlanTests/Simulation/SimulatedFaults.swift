@@ -46,6 +46,7 @@ struct SimulatedFaults {
             guard let backup else { break }
             world.note(.headOfficeRestore)
             office.restore(backup)
+            for site in fleet.sites { SimulatedOperator.rollouts.forEach(site.context.site.noteForgotten) }
             fleet.updateRunHistories { _, runs in runs.isRetryOwed = false }
         case 8..<16:
             world.note(.registryCleanup)
@@ -78,6 +79,7 @@ struct SimulatedFaults {
             world.note(.wrongClock, "\(node.name): \(node.clockError)")
         case 11..<15: corrupt(&node)
         case 15: return replace(node: index, of: site)
+        case 16..<28 where !site.context.site.rollbacks.isEmpty: return replace(node: index, of: site)
         default: break
         }
         if !node.isOn { node.cutPower() }
@@ -95,7 +97,10 @@ struct SimulatedFaults {
     private func replace(node index: Int, of site: SimulatedSite) {
         world.note(.replacedMachine, site.nodes[index].name)
         site.nodes[index] = fleet.newNode(at: site, position: index)
-        for name in SimulatedOperator.rollouts { site.context.site.doubtRollback(of: name) }
+        site.context.site.noteReplacedMachine()
+        if site.context.site.rollbacks.values.contains(where: \.isBinding) {
+            world.note(.rollbackOutlastsMachine)
+        }
         fleet.office.enroll(fleet.sites)
     }
 

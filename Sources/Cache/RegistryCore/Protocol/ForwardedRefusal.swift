@@ -16,3 +16,8 @@ extension FetchFailure {
             == nil
     }
 }
+
+extension RegistryError {
+    /// Whether this node or a parent has denied the request, and does not only pass on a registry's refusal.
+    package var isOwnDenial: Bool { code == .denied && detail[ForwardedRefusal.detailKey] == nil }
+}

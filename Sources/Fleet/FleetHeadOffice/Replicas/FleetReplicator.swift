@@ -24,6 +24,7 @@ actor FleetReplicator: InventoryReplicator {
     /// The same for the peers that are synchronized, and that pull the presence of sites.
     nonisolated let peerConfigurations = Watched<[NodeID: UInt32]>([:])
     private let publisher: RolloutPublisher
+    private let releases: SiteReleaseStore
     private let office: Watched<HeadOffice>
     private let logger: Logger
     /// The last URL that each peer has announced, by key.
@@ -53,7 +54,11 @@ actor FleetReplicator: InventoryReplicator {
     private var largeResponses: [NodeID: [UInt8]] = [:]
 
     /// Blocks.
-    init(directory: String, publisher: RolloutPublisher, office: Watched<HeadOffice>, logger: Logger) {
+    init(
+        directory: String, publisher: RolloutPublisher, releases: SiteReleaseStore,
+        office: Watched<HeadOffice>, logger: Logger
+    ) {
+        self.releases = releases
         self.publisher = publisher
         self.office = office
         self.logger = logger
@@ -268,6 +273,8 @@ actor FleetReplicator: InventoryReplicator {
         reports.remove(node)
         let sites = environment.inventory
         table.update { [reports] in $0.merge(reports, of: sites) }
+        // A peer of release 0.6.0 keeps no records.
+        if let records = try? await get("part=site-releases", from: peer) { try releases.merge(records) }
         guard reports.rows.values.contains(where: { $0.signed.report.clientNodes != nil }) else { return }
         // A peer of release 0.5.0 has no lists. The sites then send theirs when they fail over.
         guard let lists = try? await get("part=client-lists", from: peer) else { return }
@@ -342,6 +349,7 @@ actor FleetReplicator: InventoryReplicator {
             if fields.values("merges").isEmpty { try await prepareInventory(forLegacyPeer: peer) }
             return current.inventory.exported
         case "reports": return table.value.encoded
+        case "site-releases": return releases.encoded
         case "client-lists": return table.value.clientLists.encoded
         case "presence":
             let seconds = fields.values("seconds").first.flatMap { UInt32($0) } ?? 0

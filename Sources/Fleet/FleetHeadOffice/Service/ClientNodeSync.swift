@@ -62,7 +62,7 @@ struct ClientNodeSync {
     /// Returns the version of each release. The client node downloads those that it does not have.
     private func offers(for report: NodeReport) async throws -> [String: UInt64] {
         var offers: [String: UInt64] = [:]
-        for rollout in fleet.library.lists.value.keys {
+        for rollout in Set(fleet.library.lists.value.keys).union(report.rollouts.keys) {
             guard let release = try await release(of: rollout, for: report) else { continue }
             offers[rollout] = SiteRelease.version(of: try JSONCoding.encode(release))
         }
@@ -73,9 +73,16 @@ struct ClientNodeSync {
     private func release(of rollout: String, for report: NodeReport?) async throws -> SiteRelease? {
         let entry = report?.rollouts[rollout]
         let isKnown = entry != nil || report?.idleRunners.contains(rollout) == true
-        guard let offer = fleet.site.releaseOffer(of: rollout, clientRevision: entry?.serial),
-            offer.isTargeted || isKnown
-        else { return nil }
+        guard let offer = fleet.site.releaseOffer(of: rollout, clientRevision: entry?.serial) else {
+            // The rollout may have ended before this machine has replaced the last one that knew it.
+            guard entry?.progress.activeRevision != nil, fleet.site.wouldHaveList(of: rollout) else {
+                return nil
+            }
+            var release = SiteRelease(obstacle: SiteRelease.untargetedObstacle)
+            release.untargeted = SiteRelease.anySerial
+            return release
+        }
+        guard offer.isTargeted || isKnown else { return nil }
 
         let environment = fleet.environment
         var release = offer.release
@@ -87,8 +94,9 @@ struct ClientNodeSync {
             denial.denied = true
             return isKnown ? denial : nil
         }
-        let images = offer.active?.content.images ?? []
-        release.decision?.active?.images = images.map { $0.qualified(environment.prefetcher) }
+        let images = (offer.active?.content.images ?? []).map { $0.qualified(environment.prefetcher) }
+        release.decision?.active?.images = images
+        release.unchecked?.active?.images = images
         return release
     }
 }

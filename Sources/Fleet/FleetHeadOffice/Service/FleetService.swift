@@ -24,6 +24,7 @@ package final class FleetService: Sendable {
     let diagnostics = Watched(DiagnosticQueue())
     let publisher: RolloutPublisher
     let stocker: RolloutStocker
+    let releases: SiteReleaseStore
     let replicator: FleetReplicator
     let sessions: PollSessions
     let logger: Logger
@@ -48,8 +49,9 @@ package final class FleetService: Sendable {
         site = SiteService(directory: directory, records: records, table: table, environment, logger: logger)
         publisher = RolloutPublisher(directory: directory, site: site, table: table, logger: logger)
         stocker = RolloutStocker(publisher, office: office, logger: logger)
+        releases = SiteReleaseStore(directory: directory, site: site, logger: logger)
         replicator = FleetReplicator(
-            directory: directory, publisher: publisher, office: office, logger: logger)
+            directory: directory, publisher: publisher, releases: releases, office: office, logger: logger)
         sessions = PollSessions(site: site, table: table, office: office, replicator: replicator)
         restoreClientLists()
         site.diagnostics.connect(relay: self)
@@ -159,11 +161,13 @@ package final class FleetService: Sendable {
     private func keepTableSaved() async {
         var saved = (count: table.value.reportCount, time: clock.now)
         await PeriodicTask.run(every: .seconds(2), starting: .afterInterval, clock: clock.monotonic) {
+            await releases.save()
             let count = table.value.reportCount
             guard count != saved.count || count > 0 && clock.now - saved.time >= .seconds(60) else { return }
             await saveTable()
             saved = (count, clock.now)
         }
+        await releases.save()
         if !table.value.rows.isEmpty { await saveTable() }
     }
 

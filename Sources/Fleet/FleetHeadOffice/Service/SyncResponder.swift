@@ -57,7 +57,10 @@ package struct SyncResponder: Responder {
                     guard await mayReadLists(request) else {
                         return .text(.forbidden, "only the nodes whose reports count may fetch rollouts")
                     }
-                    return try await list(name, request, environment.access)
+                    guard let id = fields.values("id").first else {
+                        return try await list(name, request, environment.access)
+                    }
+                    return try await revision(UInt64(id) ?? 0, of: name, request)
                 }
                 if let member = fields.values("member").first {
                     return try addClientNodes(fields, of: member)
@@ -164,11 +167,13 @@ package struct SyncResponder: Responder {
         environment.node.deltas.expectRequests()
         var report = signed.report
         report.site = record?.identity ?? report.site
+        let missed = outcome == .recorded ? exchangeRecords(report, of: signed.node, at: record) : [:]
         // This is taken first, so that any later change ends the session.
         let snapshot = fleet.sessions.snapshot
         var reply = SyncReply(
             to: report, sequence: row?.signed.report.sequence ?? 0, rollouts: snapshot.rollouts)
         reply.missingClientPages = missingPages
+        reply.records = missed
         let isCurrent = outcome == .recorded && row?.isCloned == false
         if record != nil {
             reply.wanted = fleet.lostLists(in: report)
@@ -192,6 +197,21 @@ package struct SyncResponder: Responder {
         }
         reply.time = environment.clock.undisputedTime
         return Self.binary(reply.encoded)
+    }
+
+    /// Returns the records that the node has missed. The site's other nodes may not reach it, so a rollback ends their polls.
+    private func exchangeRecords(_ report: NodeReport, of node: NodeID, at site: SiteRecord?) -> [String:
+        ReleaseRecord]
+    {
+        let published = fleet.publisher.records
+        let (missed, hasOtherRollbacks) = fleet.releases.exchange(report, of: node) { name, id in
+            published[name]?.history.contains { $0.id == id } == true
+        }
+        if hasOtherRollbacks, let site, site.nodes.count > 1 {
+            fleet.sessions.resetState(ofSite: site.name)
+            fleet.sessions.endPolls(of: site.nodes.compactMap { try? NodeID(parsing: $0.key) })
+        }
+        return missed
     }
 
     /// Returns the sequence number from which a node must continue before its sealed reports count on this route.
@@ -270,6 +290,19 @@ package struct SyncResponder: Responder {
             return .text(.forbidden, "this site may not pull all of the rollout's content; \(remedy)")
         }
         return try await Self.response(signed, to: request)
+    }
+
+    /// Signs an earlier revision again, with its first serial, so that it replaces no list.
+    private func revision(_ id: UInt64, of name: String, _ request: Request) async throws -> Response {
+        let environment = fleet.environment
+        guard let newest = fleet.publisher.own(name), id < newest.id,
+            let revision = fleet.publisher.records[name]?.revision(withID: id)
+        else { return .text(.notFound, "this node has signed no such earlier revision") }
+        guard
+            try await revision.content.denied(to: request, by: environment.access, environment.prefetcher)
+                == nil
+        else { return .text(.forbidden, "this site may not pull all of the revision's content") }
+        return try await Self.response(try SignedRollout(revision, key: environment.node.key), to: request)
     }
 
     private static func response(_ list: SignedRollout, to request: Request) async throws -> Response {

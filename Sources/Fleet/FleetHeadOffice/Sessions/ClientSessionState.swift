@@ -23,6 +23,7 @@ struct ClientSessionState: Sendable {
             hasher.combine(offer.isTargeted)
             hasher.combine(offer.active?.id)
             hasher.combine(offer.order)
+            hasher.combine(offer.isChecked)
             hasher.combine(offer.obstacle)
             hasher.combine(offer.retry)
         }

@@ -2,42 +2,13 @@ import Support
 
 /// What a node tells the other nodes of its site about its rollouts (Sources/Fleet/wire-formats.md, "Nodes of a site").
 package struct NeighborState: Codable, Sendable, Equatable {
-    /// The revision that a node has chosen, and the site's rollbacks that it knows.
-    package struct Standing: Codable, Sendable, Equatable {
-        /// The `id` of the active revision.
-        package var active: UInt64
-        /// Its number.
-        package var revision: Int
-        package var order: SiteRelease.Order
-        /// Whether the tags point to the active revision.
-        package var isServed = false
-        /// True if the node has installed the content as a new machine, regardless of the window.
-        package var isFirstInstall: Bool?
-        /// The rollback that has chosen the active revision. Its `newest` is the revision that it rejects.
-        package var rollback: SiteRelease.Order?
-        /// The rollbacks that were undone, or replaced by another one or by a revision with other content.
-        package var ended: [SiteRelease.Order] = []
-
-        package init(active: Rollout, order: SiteRelease.Order) {
-            self.active = active.id
-            revision = active.revision
-            self.order = order
-        }
-
-        fileprivate var isValid: Bool {
-            let orders = ended + [order, rollback].compactMap(\.self)
-            return ended.count <= NeighborState.endedLimit
-                && orders.allSatisfy { (0...1 << 53).contains($0.time) }
-        }
-    }
-
     package struct Entry: Codable, Sendable, Equatable {
         /// That of the node's signed list.
         package var serial: UInt64
         /// Whether the node is to install that list.
         package var isTargeted: Bool
         /// Nil unless the node is targeted and has an active revision.
-        package var standing: Standing?
+        package var standing: ReleaseRecord?
         /// By the number of a revision: how its program has fared. Nil if none was started.
         package var runs: [Int: RunStatus.State]?
 
@@ -66,7 +37,6 @@ package struct NeighborState: Codable, Sendable, Equatable {
     package static let byteLimit = 512 << 10
     /// Removed rollouts count too.
     package static let rolloutLimit = 4 * Rollout.countLimit
-    package static let endedLimit = 16
 
     /// True if an uplink accepts the node's own reports, false if none is reachable, and otherwise nil.
     package var isConnected: Bool?

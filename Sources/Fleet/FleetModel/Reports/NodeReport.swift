@@ -38,6 +38,8 @@ package struct NodeReport: Sendable, Equatable {
         /// The serial of the signed list that `progress` refers to.
         package var serial: UInt64
         package var progress: RolloutProgress
+        /// Nil unless the node installs the rollout and has an active revision, and from release 0.6.0 and earlier.
+        package var record: ReleaseRecord?
 
         package init(serial: UInt64, _ progress: RolloutProgress) {
             (self.serial, self.progress) = (serial, progress)
@@ -98,6 +100,7 @@ extension SignedReport {
             shortened.clientNodes = report.clientNodes
             shortened.platforms = report.platforms
             shortened.sections?.addTraffic(of: report.health)
+            shortened.sections?.addRecords(of: report.rollouts)
             let room = bodyLimit - Self.encode(shortened, key.id, detailLimit).count
             shortened.sections?.addProblems(of: report.health, room: max(room, Self.leastProblemRoom))
             body = Self.encode(shortened, key.id, detailLimit)
@@ -241,6 +244,7 @@ extension SignedReport {
             sections.moveProblems(to: &report.health)
             sections.takeCauses(for: &report.health.failedPulls)
             sections.moveTraffic(to: &report.health)
+            sections.moveRecords(to: &report.rollouts)
             report.sections = sections
         }
         self.init(report: report, node: node, bytes: bytes)

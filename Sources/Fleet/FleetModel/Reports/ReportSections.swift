@@ -17,7 +17,7 @@ package struct ReportSections: Sendable, Equatable {
     package init() {}
 
     /// A missing section is unknown, since a report that is too long keeps only those with its problems, its traffic, its
-    /// platforms and its client nodes.
+    /// platforms, its records and its client nodes.
     package subscript(tag: Tag) -> [UInt8]? {
         get { blocks[tag] }
         set { blocks[tag] = newValue }

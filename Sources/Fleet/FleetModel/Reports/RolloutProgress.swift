@@ -60,6 +60,8 @@ package struct RolloutProgress: Codable, Sendable, Equatable {
     package var run: RunStatus?
     /// In a site's progress. Nil unless a client node has a runner.
     package var clientRuns: ClientRuns?
+    /// True on a client node that waits for another revision, because its site has rolled back to the active one.
+    package var isRestored: Bool?
 
     package init(_ state: State, _ detail: String? = nil) { (self.state, self.detail) = (state, detail) }
 

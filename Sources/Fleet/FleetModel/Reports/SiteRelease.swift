@@ -46,10 +46,15 @@ package struct SiteRelease: Codable, Sendable, Equatable {
         package var order: Order
         /// Nil if the rollout was removed.
         package var active: Revision?
+        /// Decides the tags that other rollouts share. Nil from release 0.6.0.
+        package var rank: TagPrecedence.Rank?
+        /// True on a client node that no longer gets the rollout's decisions, so that this one moves no tags.
+        package var hasLapsed: Bool?
 
-        package init(_ order: Order, active: Revision?) {
+        package init(_ order: Order, active: Revision?, rank: TagPrecedence.Rank? = nil) {
             self.order = order
             self.active = active
+            self.rank = rank
         }
 
         /// An operator can end a rollback before the node has the newest revision, which then follows in the same order.
@@ -60,13 +65,29 @@ package struct SiteRelease: Codable, Sendable, Equatable {
     }
 
     package static let byteLimit = 1 << 20
+    /// Release 0.6.0 says what `untargeted` and `rolledBack` say only with these obstacles.
+    package static let untargetedObstacle = "for a revision that targets the site"
+    package static let rolledBackObstacle = "for another revision, because the newest one was rolled back on "
+    /// For `untargeted`, if the list's serial is not known.
+    package static let anySerial: UInt64 = 1 << 53
 
     /// Nil until the node has a revision that the client node can pull.
     package var decision: Decision?
+    /// In place of `decision`, while the node has not checked that the revision can be pulled.
+    package var unchecked: Decision?
     /// Why the newest revision is not the active one, as words that follow "waiting". It names no content.
     package var obstacle: String?
     /// True if the client node may not pull the content.
     package var denied: Bool?
+    /// The serial of the node's list, if that does not target the site.
+    package var untargeted: UInt64?
+    /// True if the site has rolled the newest revision back.
+    package var rolledBack: Bool?
+    /// True if the node has signed the rollout, which does not move its tags.
+    package var signer: Bool?
+
+    /// The node's record, whether or not its revision can be pulled yet.
+    package var latestDecision: Decision? { decision ?? unchecked }
 
     package init(decision: Decision? = nil, obstacle: String? = nil) {
         self.decision = decision
@@ -76,7 +97,9 @@ package struct SiteRelease: Codable, Sendable, Equatable {
     package init(parsing bytes: [UInt8]) throws {
         self = try JSONLimits(lists: ["images": Rollout.imageLimit]).decode(Self.self, from: bytes)
         obstacle = obstacle?.shortened(toBytes: RolloutProgress.detailLimit)
-        guard let active = decision?.active else { return }
+        if obstacle == Self.untargetedObstacle, decision == nil { untargeted = untargeted ?? Self.anySerial }
+        if obstacle?.hasPrefix(Self.rolledBackObstacle) == true { rolledBack = true }
+        guard let active = latestDecision?.active else { return }
         guard (1...1 << 31).contains(active.number), max(active.id, active.retry ?? 0) <= 1 << 53,
             active.content?.utf8.count ?? 0 <= 64,
             active.images.allSatisfy({ $0.reference != nil })

@@ -20,6 +20,8 @@ package struct SyncReply: Sendable, Equatable {
     package var missingClientPages: UInt64 = 0
     /// Whether the sender cannot reach an upstream. Only client nodes are told.
     package var hasOutage = false
+    /// The records of the node's site that are later than those of its report, by the rollout's name.
+    package var records: [String: ReleaseRecord] = [:]
 
     /// Takes the place of a missing session if further fields follow.
     private static let noSession = PollSession(
@@ -45,15 +47,17 @@ package struct SyncReply: Sendable, Equatable {
         }
         writer.writeOptional(time)
         writer.writeBlock(profileHash ?? [])
-        let continues = !diagnostics.isEmpty || missingClientPages != 0 || hasOutage
+        let hasFlags = hasOutage || !records.isEmpty
+        let continues = !diagnostics.isEmpty || missingClientPages != 0 || hasFlags
         let session = continues ? session ?? Self.noSession : session
         if !wanted.isEmpty || session != nil { writer.writeNumber(wanted.count) }
         for name in wanted { writer.writeText(name) }
         session?.write(to: &writer)
         if continues { writer.writeNumber(diagnostics.count) }
         for request in diagnostics { writer.writeBlock(request) }
-        if missingClientPages != 0 || hasOutage { writer.writeNumber(missingClientPages) }
-        if hasOutage { writer.writeNumber(1) }
+        if missingClientPages != 0 || hasFlags { writer.writeNumber(missingClientPages) }
+        if hasFlags { writer.writeNumber(hasOutage ? 1 : 0) }
+        if !records.isEmpty { records.write(to: &writer) }
         return writer.bytes
     }
 
@@ -83,5 +87,6 @@ package struct SyncReply: Sendable, Equatable {
         }
         if !reader.isAtEnd { missingClientPages = try reader.readNumber() }
         if !reader.isAtEnd { hasOutage = try reader.readNumber() & 1 != 0 }
+        if !reader.isAtEnd { records = try [String: ReleaseRecord](records: &reader) }
     }
 }

@@ -56,11 +56,11 @@ package struct RolloutGoal: Sendable {
                 + "or wait without --run. A head office of release 0.4.0 knows no runners")
     }
 
-    /// Returns the verdict of a site's node on its own progress. After a rollback at the site, the awaited run is that
+    /// Returns the verdict of a site's node or a client node on its own progress. After a rollback at the site, the awaited run is that
     /// of the restored revision.
     package func verdict(at site: String, on progress: RolloutProgress) -> Verdict {
         var own = progress
-        if needsRun, own.state == .rolledBack, own.activeRevision != nil {
+        if needsRun, own.state == .rolledBack || own.isRestored == true, own.activeRevision != nil {
             own.state = .complete
             if let run = progress.run { own = own.adding(run, isCandidate: false) }
         }

@@ -58,7 +58,7 @@ struct ReportSchedule: Sendable {
         sent = (report.rollouts, report.health, now)
     }
 
-    /// Whether a rollout or its program has reached or left a result, which interrupts a poll.
+    /// Whether a rollout or its program has reached or left a result, or a rollback has changed. That interrupts a poll.
     func hasResult(in entries: [String: NodeReport.Entry]) -> Bool {
         guard let sent else { return true }
         if sent.entries.keys.contains(where: { entries[$0] == nil }) { return true }
@@ -66,6 +66,8 @@ struct ReportSchedule: Sendable {
             let before = sent.entries[name]
             let isSameList = before?.serial == entry.serial
             if let before, before.progress.run != entry.progress.run { return true }
+            // The head office keeps a rollback, in case the node is lost.
+            if let before, before.record?.rollback != entry.record?.rollback { return true }
             guard entry.isInProgress else {
                 return !isSameList || before?.progress.state != entry.progress.state
             }

@@ -34,11 +34,19 @@ package struct ClientRollouts: Sendable {
 
     package mutating func record(_ release: SiteRelease, version: UInt64, of name: String) {
         heard[name] = Heard(release: release, version: version)
-        guard let decision = release.decision else { return }
+        if let decision = release.latestDecision { follow(decision, of: name) }
+        guard let known = decisions[name] else { return }
+        // A node with an earlier list may not know yet that the rollout targets the site.
+        let hasLapsed = release.denied == true || release.untargeted.map { $0 >= known.order.newest } == true
+        decisions[name]?.hasLapsed = hasLapsed ? true : nil
+    }
+
+    private mutating func follow(_ decision: SiteRelease.Decision, of name: String) {
         if let known = decisions[name], !decision.follows(known) {
             // The node may name the same revision's images differently by now, or pass on a retry.
             guard decision.active?.id == known.active?.id else { return }
             decisions[name]?.active = decision.active
+            if decision.order == known.order { decisions[name]?.rank = decision.rank ?? known.rank }
             // A node that has not heard of a rollback at the site still names the window.
             decisions[name]?.active?.window = known.active?.window
             return
@@ -59,6 +67,9 @@ package struct ClientRollouts: Sendable {
         guard let active = activeRevision(of: name) else { return false }
         return heard[name]?.release.decision?.active?.id == active.id
     }
+
+    /// Whether the node in use has signed the rollout, and so serves its own tags.
+    package func usesSigner(of name: String) -> Bool { heard[name]?.release.signer == true }
 
     /// Returns nil if no revision is active. A program that could not pull would fail, and stop a canary, so it starts
     /// only while the revision is pullable.
@@ -103,6 +114,9 @@ package struct ClientRollouts: Sendable {
             guard progress.state == .complete else { continue }
             progress.state = .waiting
             progress.detail = obstacle
+            if isConnected, isPullable(name), heard[name]?.release.rolledBack == true {
+                progress.isRestored = true
+            }
             all[name] = progress
         }
         return all

@@ -10,7 +10,7 @@ struct RollbackLog: Codable, Sendable, Equatable {
     private(set) var ended: [SiteRelease.Order] = []
 
     mutating func end(_ rollbacks: [SiteRelease.Order]) {
-        ended = Set(ended + rollbacks).sorted().suffix(NeighborState.endedLimit)
+        ended = Set(ended + rollbacks).sorted().suffix(ReleaseRecord.endedLimit)
     }
 }
 
@@ -25,11 +25,11 @@ extension InstalledRollout {
     /// The `id` of each revision whose signed list a neighbor may need in order to follow a rollback.
     package var sharedRevisions: [UInt64] { revisions.map(\.id) + [siteRollback?.newest].compactMap(\.self) }
 
-    /// What the site's other nodes learn of this record.
-    package func standing(isServed: Bool) -> NeighborState.Standing {
+    /// What the site's other nodes and the head office learn of this record.
+    package func standing(isServed: Bool) -> ReleaseRecord {
         var log = rollbacks ?? RollbackLog()
         if siteRollback == nil, let current = log.current { log.end([current]) }
-        var standing = NeighborState.Standing(active: active, order: order)
+        var standing = ReleaseRecord(active: active, order: order)
         standing.isServed = isServed
         standing.isFirstInstall = isFirstInstall
         standing.rollback = siteRollback
@@ -59,7 +59,7 @@ extension InstalledRollout {
     /// Notes that `rollBack` has changed the record, so that the site's other nodes and its client nodes follow it.
     /// - Parameter time: in seconds since 1970. The decision follows all known ones even if the clock is behind.
     package mutating func noteRollback(
-        from newest: Rollout, at time: Int64, replacing others: [NeighborState.Standing] = []
+        from newest: Rollout, at time: Int64, replacing others: [ReleaseRecord] = []
     ) {
         let standings = others + [standing(isServed: true)]
         let known = standings.flatMap { $0.ended + [$0.rollback].compactMap(\.self) }
@@ -80,10 +80,7 @@ extension InstalledRollout {
 
 extension [NeighborState.Entry] {
     /// Leaves out the nodes that have a newer list, whose decisions make sense only with that list.
-    func standings(upTo list: Rollout) -> [NeighborState.Standing] {
-        filter { $0.serial <= list.serial }.compactMap(\.standing).filter { standing in
-            let orders = standing.ended + [standing.order, standing.rollback].compactMap(\.self)
-            return orders.allSatisfy { $0.newest <= list.serial }
-        }
+    func standings(upTo list: Rollout) -> [ReleaseRecord] {
+        filter { $0.serial <= list.serial }.compactMap(\.standing).filter { $0.isCovered(by: list) }
     }
 }

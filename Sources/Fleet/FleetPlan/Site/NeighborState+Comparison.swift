@@ -55,4 +55,10 @@ extension NeighborState.Entry {
         self.init(serial: list.serial, isTargeted: list.targets(site))
         if isTargeted { standing = installed?.standing(isServed: isServed) }
     }
+
+    /// The entry for a record that the head office has kept.
+    package init(kept record: ReleaseRecord) {
+        self.init(serial: 0, isTargeted: true)
+        standing = record
+    }
 }

@@ -2,22 +2,32 @@ import FleetModel
 
 /// Decides which revision of a rollout one of the site's nodes offers to client nodes.
 package struct ReleaseOffer: Sendable {
-    /// The revision of `release.decision`.
+    /// The revision of `release.latestDecision`.
     package let active: Rollout?
-    /// The order of `release.decision`; nil if there is no decision.
+    /// The order of that decision; nil if there is none.
     package let order: SiteRelease.Order?
     package let obstacle: String?
     /// Whether the rollout targets the site. If not, only the client nodes that know it already get the release.
     package let isTargeted: Bool
+    /// False while the node has not checked that the revision can be pulled.
+    package private(set) var isChecked = true
     private let list: Rollout
+    private var precedence: TagPrecedence?
+    private var isRolledBack = false
+    private var isOfSigner = false
 
     package var retry: UInt64? { list.retry }
 
     /// Its cost grows with the size of the content.
     package var release: SiteRelease {
         let revision = active.map { SiteRelease.Revision($0, order: order, retry: retry) }
-        return SiteRelease(
-            decision: order.map { SiteRelease.Decision($0, active: revision) }, obstacle: obstacle)
+        let decision = order.map { SiteRelease.Decision($0, active: revision, rank: precedence?.rank) }
+        var release = SiteRelease(decision: isChecked ? decision : nil, obstacle: obstacle)
+        if !isChecked { release.unchecked = decision }
+        if !isTargeted, !list.removed { release.untargeted = list.serial }
+        if isRolledBack { release.rolledBack = true }
+        if isOfSigner { release.signer = true }
+        return release
     }
 
     /// The content that a client node must be allowed to pull in order to learn of the release.
@@ -37,16 +47,14 @@ package struct ReleaseOffer: Sendable {
             return
         }
         let isTargeted = list.targets(view.site)
-        var offered: InstalledRollout?
-        // A local rollback saves the active revision before it switches the tags.
-        if isTargeted, let installed, installed.active.revision == settledRevision,
-            installed.active.targets(view.site)
-        {
-            offered = installed
-        }
+        let offered = isTargeted && installed?.active.targets(view.site) == true ? installed : nil
         self.init(
             offered?.active, order: offered?.order, obstacle: Self.obstacle(in: progress, on: view.name),
             of: list, isTargeted: isTargeted)
+        // A rollback is saved before the node has fetched its target.
+        isChecked = offered == nil || offered?.active.revision == settledRevision
+        precedence = offered?.tagPrecedence
+        isRolledBack = progress.state == .rolledBack
     }
 
     /// The offer of the node that has signed the rollout. It stores the content, but installs nothing.
@@ -67,7 +75,7 @@ package struct ReleaseOffer: Sendable {
         let active = due.first(where: isOpen)
         var obstacle: String?
         if !list.targets(view.site) {
-            obstacle = Self.untargeted
+            obstacle = SiteRelease.untargetedObstacle
         } else if due.first?.id != list.id {
             obstacle = "for the canary sites"
         } else if active?.id != list.id {
@@ -76,6 +84,8 @@ package struct ReleaseOffer: Sendable {
         self.init(
             active, order: active.map { SiteRelease.Order(newest: $0.id) }, obstacle: obstacle, of: list,
             isTargeted: !due.isEmpty)
+        precedence = active.map { TagPrecedence(of: $0) }
+        isOfSigner = true
     }
 
     private init(removed list: Rollout) {
@@ -93,8 +103,6 @@ package struct ReleaseOffer: Sendable {
         self.isTargeted = isTargeted
     }
 
-    private static let untargeted = "for a revision that targets the site"
-
     /// The reason for a failure is left out, because it can name any content.
     private static func obstacle(in progress: RolloutProgress, on node: String) -> String? {
         switch progress.state {
@@ -102,8 +110,8 @@ package struct ReleaseOffer: Sendable {
         case .waiting: progress.detail ?? "for \(node)"
         case .pending, .fetching: "for \(node) to fetch the newest revision"
         case .failed: "for \(node), where the newest revision has failed"
-        case .rolledBack: "for another revision, because the newest one was rolled back on \(node)"
-        case .untargeted: untargeted
+        case .rolledBack: SiteRelease.rolledBackObstacle + node
+        case .untargeted: SiteRelease.untargetedObstacle
         }
     }
 }

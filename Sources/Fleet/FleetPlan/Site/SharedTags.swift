@@ -44,20 +44,45 @@ package struct SharedTags: Sendable {
     ///   - tagName: returns the same name for all ways to write an image's tag, or nil to leave the image out.
     package init(
         _ records: [String: InstalledRollout], activating incoming: Rollout? = nil,
-        tagName: (Rollout.Image) -> String? = { image in image.tag.map { "\(image.repository):\($0)" } }
+        tagName: (Rollout.Image) -> String? = Self.plainName
     ) {
-        func add(_ revision: Rollout, _ precedence: TagPrecedence, isTargeted: Bool) {
-            for image in revision.content.images {
-                guard let tag = tagName(image) else { continue }
-                let claim = Claim(image: image, precedence: precedence, isTargeted: isTargeted)
-                claims[tag, default: []].append(claim)
-            }
-        }
         for (name, record) in records where name != incoming?.name {
-            add(record.active, record.tagPrecedence, isTargeted: record.isTargeted)
+            add(record.active.content.images, record.tagPrecedence, isTargeted: record.isTargeted, tagName)
         }
-        if let incoming { add(incoming, TagPrecedence(of: incoming), isTargeted: true) }
+        guard let incoming else { return }
+        add(incoming.content.images, TagPrecedence(of: incoming), isTargeted: true, tagName)
     }
+
+    /// The claims on a client node.
+    /// - Parameter decisions: by the rollout's name.
+    package init(
+        following decisions: [String: SiteRelease.Decision],
+        tagName: (Rollout.Image) -> String? = Self.plainName
+    ) {
+        for (name, decision) in decisions where decision.hasLapsed != true {
+            add(
+                decision.active?.images ?? [], TagPrecedence(of: decision, rollout: name), isTargeted: true,
+                tagName)
+        }
+    }
+
+    package static func plainName(of image: Rollout.Image) -> String? {
+        image.tag.map { "\(image.repository):\($0)" }
+    }
+
+    private mutating func add(
+        _ images: [Rollout.Image], _ precedence: TagPrecedence, isTargeted: Bool,
+        _ tagName: (Rollout.Image) -> String?
+    ) {
+        for image in images {
+            guard let tag = tagName(image) else { continue }
+            claims[tag, default: []].append(
+                Claim(image: image, precedence: precedence, isTargeted: isTargeted))
+        }
+    }
+
+    /// The winner of each tag.
+    package var winners: [String: Claim] { claims.compactMapValues { $0.max { $0.loses(to: $1) } } }
 
     /// Returns nil if no active revision has the tag, which then stays as it is.
     package func winner(of tag: String) -> Claim? { claims[tag]?.max { $0.loses(to: $1) } }

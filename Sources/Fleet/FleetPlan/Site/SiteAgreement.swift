@@ -1,7 +1,7 @@
 import FleetModel
 
-/// Merges the rollbacks of a site's other nodes into a node's record of one rollout (docs/reference/rollouts.md, "Nodes
-/// of a site"). It does no I/O and reads no clock.
+/// Merges the records of a site's other nodes and of the head office into a node's record of one rollout
+/// (docs/reference/rollouts.md, "The record of a site"). It does no I/O and reads no clock.
 ///
 /// A rollback holds until a node that knows of it ends it, so neither a list nor an earlier decision can undo it, whatever
 /// the clocks say. Of several that hold, the greatest wins. Nodes that repeat the merge all reach the same result.
@@ -9,7 +9,7 @@ package struct SiteAgreement: Sendable {
     package enum Step: Sendable, Equatable {
         /// The record needs no change.
         case keep
-        /// Get the signed revision with this `id` from a neighbor, and merge again.
+        /// Get the signed revision with this `id` from a neighbor or the head office, and merge again.
         case fetch(revision: UInt64)
         /// Save the record while no attempt runs. The next attempt fetches the active revision and switches the tags.
         case save(InstalledRollout)
@@ -24,12 +24,12 @@ package struct SiteAgreement: Sendable {
     private let list: Rollout
     private let installed: InstalledRollout?
     private let site: SiteIdentity
-    private let others: [NeighborState.Standing]
+    private let others: [ReleaseRecord]
     private let revisions: [Rollout]
 
     /// - Parameters:
     ///   - list: the node's newest signed list.
-    ///   - neighbors: the entries of the site's other nodes that are up.
+    ///   - neighbors: the entries of the site's other nodes that are up, and that of the head office.
     ///   - fetched: the results of earlier `fetch` steps.
     package init(
         _ list: Rollout, installed: InstalledRollout?, site: SiteIdentity, neighbors: [NeighborState.Entry],
@@ -83,6 +83,11 @@ package struct SiteAgreement: Sendable {
             $0.isServed && $0.rollback == nil && ($0.isFirstInstall != true || installed == nil)
         }
         return leaders.map(\.active).filter { $0 > installed?.active.id ?? 0 }.max()
+    }
+
+    /// Whether the merge, or the search for the leading revision, may still change what the node installs.
+    package func isPending(leading: Rollout?) -> Bool {
+        step != .keep || leadingRevision.map { $0 != leading?.id } == true
     }
 
     private func revision(_ id: UInt64) -> Rollout? { revisions.first { $0.id == id } }

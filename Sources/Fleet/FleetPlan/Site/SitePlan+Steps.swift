@@ -17,7 +17,7 @@ package struct SiteView: Sendable {
     package var records: [String: InstalledRollout] = [:]
     /// What the site knows now about the programs of the plan's rollout.
     package var runs = RunResults()
-    /// The revision of that rollout that `SiteAgreement` has found on another node of the site.
+    /// The revision of that rollout that `SiteAgreement` has found in another record of the site.
     package var leadingRevision: Rollout?
 
     package init(node: NodeID, name: String, site: SiteIdentity) {

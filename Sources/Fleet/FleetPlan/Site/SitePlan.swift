@@ -11,7 +11,7 @@ package struct SitePlan: RolloutPlan {
         case newest
         /// This node is behind the last released revision, and cannot get the candidate yet.
         case released(thenNewest: Bool)
-        /// Another node of the site serves the revision, and this node cannot activate a later one yet.
+        /// The site's record has the revision, and this node cannot activate a later one yet.
         case missed
     }
 
@@ -125,7 +125,7 @@ package struct SitePlan: RolloutPlan {
         return released
     }
 
-    /// The revision that another node of the site serves, unless it is no longer good or a rollback here has come after it.
+    /// The revision that the site has activated without this node, unless it is no longer good or a rollback here has come after it.
     private var missedRevision: Rollout? {
         guard var leading = view.leadingRevision, leading.targets(view.site),
             leading.id == rollout.id || leading.id < rollout.id && rollout.hasReleased(leading)
@@ -215,9 +215,11 @@ package struct SitePlan: RolloutPlan {
 
     // MARK: installing
 
-    /// Until a new machine has its own tags, its clients get the parent's, which point to the candidate or to the build
-    /// that was rolled back.
-    private var switchesEarly: Bool { isNewMachine && (purpose != .newest || revision.restores != nil) }
+    /// Until a new machine has its own tags, its clients get the parent's, which may point to another build than
+    /// the site's.
+    private var switchesEarly: Bool {
+        isNewMachine && (purpose != .newest || revision.restores != nil || missedRevision?.id == revision.id)
+    }
 
     private mutating func install(_ next: Rollout, for purpose: Purpose) {
         revision = next

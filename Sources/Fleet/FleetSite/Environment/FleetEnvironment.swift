@@ -66,6 +66,9 @@ package protocol FleetNode: Sendable {
     func diagnose(_ query: DiagnosticQuery) async -> DiagnosticAnswer
 }
 
+/// How a client node stands with its site.
+package enum SiteContact: Sendable { case answers, down, removed }
+
 /// What the fleet needs from one version of the node's configuration.
 package struct FleetEnvironment: Sendable {
     /// A client node's reports stay on the LAN, and a short interval shows soon that the machine is off.
@@ -116,6 +119,10 @@ package struct FleetEnvironment: Sendable {
     package var publishClientSettings: @Sendable () async -> Void = {}
     /// Returns whether an upstream or a parent is down, given `SiteService.parentOutages`.
     package var hasUnreachableUpstream: @Sendable ([String: String?]) -> Bool = { _ in false }
+    /// On a client node: the result of its last search for the site's nodes.
+    package var siteContact: @Sendable () -> SiteContact = { .answers }
+    /// On a client node: searches for the site's nodes if a request would.
+    package var searchSite: @Sendable () async -> Void = {}
 
     package init(
         _ configuration: NodeConfiguration, name: String, node: any FleetNode, prefetcher: Prefetcher,
@@ -184,6 +191,11 @@ package struct FleetEnvironment: Sendable {
     package var members: [MemberView] { node.cluster?.gossip.members ?? [] }
     package var reportPolicy: ReportPolicy { ReportPolicy(inventory: inventory, siteKeys: siteKeys) }
     package var hasHeadOfficeRoles: Bool { node.cluster?.gossip.roles.contains(.headOffice) == true }
+
+    /// Whether this node knows a node from which it may get rollouts.
+    var hasHeadOffice: Bool {
+        !parents.isEmpty || usesClusterParents || members.contains { $0.roles.contains(.rollout) }
+    }
 
     /// The other nodes of the zone that are up.
     var neighbors: [MemberView] {

@@ -73,6 +73,14 @@ extension Uplink {
         return try await link.send(request, through: relay, over: environment.transport)
     }
 
+    /// Whether the error says nothing about what was requested.
+    static func isLinkFailure(_ error: any Error) -> Bool {
+        guard let refusal = error as? Uplink.Refusal else {
+            return error is UpstreamFailure || error is PeerFailure || error is CancellationError
+        }
+        return refusal.kind == .unavailable || refusal.kind == .unsupported
+    }
+
     static func url(of parent: Upstream, path: String, query: String) -> UpstreamURL {
         let location = parent.base.appending(path)
         return UpstreamURL(origin: location.origin, path: location.path, query: query)

@@ -156,6 +156,7 @@ struct LinkDriver {
             cancel(.uplink(uplink))
             cancel(.forwarder(uplink))
             reporter.voucher.setAcceptedList(nil, at: uplink)
+            reporter.neighbors.exchange.take([:], from: uplink)
         case .uplink(let uplink, let operation):
             let client = UplinkClient(uplink: uplink, reporter: reporter, host: host)
             start(.uplink(uplink), in: &group) {

@@ -4,6 +4,11 @@ import Support
 
 /// What this node offers to the client nodes that report to it.
 extension Reporter {
+    /// Whether this node has been offered the rollout's list if it targets the site.
+    func wouldHaveList(of name: String) -> Bool {
+        link.status.value.rejections[name] == nil && (isConnected || !environment.value.hasHeadOffice)
+    }
+
     /// Returns nil if the node has no list of the rollout.
     /// - Parameter clientRevision: the `id` of the client node's active revision, if it has one.
     func releaseOffer(of name: String, clientRevision: UInt64?) -> ReleaseOffer? {

@@ -71,7 +71,13 @@ final class Reporter: Sendable {
                 NodeReport.Entry(serial: $0.serial, RolloutProgress(.failed, $0.reason))
             })
         let clients = environment.value.node.clients
-        for name in entries.keys { entries[name]?.progress.clients = clients.clientCount(of: name) }
+        let installed = runs.records.records.value
+        for name in entries.keys {
+            entries[name]?.progress.clients = clients.clientCount(of: name)
+            entries[name]?.record = installed[name].flatMap {
+                $0.isTargeted ? $0.standing(isServed: true) : nil
+            }
+        }
         return runs.adding(to: entries, lists: library.lists.value)
     }
 
@@ -135,10 +141,11 @@ final class Reporter: Sendable {
 
     // MARK: replies
 
-    /// Takes the sequence number, the time and the diagnostic requests from a reply.
+    /// Takes the sequence number, the time, the site's records and the diagnostic requests from a reply.
     func take(_ reply: SyncReply, from uplink: Uplink) {
         sequence.withLock { $0 = max($0, reply.sequence) }
         synchronizeClock(with: reply.time)
+        neighbors.exchange.take(reply.records, from: uplink)
         diagnostics.take(reply.diagnostics, from: uplink)
     }
 

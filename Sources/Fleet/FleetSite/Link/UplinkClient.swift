@@ -4,7 +4,6 @@ import FleetPlan
 import Gossip
 import Logging
 import NIOCore
-import PeerExchange
 import Support
 import Upstream
 
@@ -24,11 +23,15 @@ struct UplinkClient: Sendable {
                     return .replied(try await report(following: follower))
                 }
                 return .replied(try await report(request))
-            } catch { return .failed(UplinkFailure(error)) }
+            } catch {
+                reporter.runs.follower?.endReport()
+                return .failed(UplinkFailure(error))
+            }
         case .returnLists(let names):
             return .listsReturned(failed: await returnLists(names))
         case .fetchLists(let offers):
             if let follower = reporter.runs.follower {
+                defer { follower.endReport() }
                 return .listsFetched(await fetchReleases(offers, for: follower))
             }
             return .listsFetched(await fetchLists(offers))
@@ -83,6 +86,7 @@ struct UplinkClient: Sendable {
 
     private func report(following follower: ReleaseFollower) async throws -> ReportExchange {
         let start = reporter.clock.now
+        follower.beginReport(at: start)
         let signed = reporter.nextClientReport(health: await host.measureHealth())
         let sender = environment
         var reply = try await uplink.send(signed, sender)
@@ -140,7 +144,7 @@ struct UplinkClient: Sendable {
             do {
                 try await fetchList(name)
                 fetched.accepted.append(name)
-            } catch  where Self.isLinkFailure(error) {
+            } catch  where Uplink.isLinkFailure(error) {
                 fetched.failure = UplinkFailure(error)
                 guard error is Uplink.Refusal else { return fetched }
                 fetched.refused[name] = ListRejection(serial: serial, reason: "\(error)")
@@ -165,14 +169,6 @@ struct UplinkClient: Sendable {
                 description: "a head office takes its own lists only from its sites; see edgenode fleet")
         }
         try await reporter.accept(signed)
-    }
-
-    /// Whether the error says nothing about the list itself.
-    private static func isLinkFailure(_ error: any Error) -> Bool {
-        guard let refusal = error as? Uplink.Refusal else {
-            return error is UpstreamFailure || error is PeerFailure || error is CancellationError
-        }
-        return refusal.kind == .unavailable || refusal.kind == .unsupported
     }
 
     private var rolledOutNames: Set<String> {

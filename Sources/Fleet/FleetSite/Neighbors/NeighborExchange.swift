@@ -57,6 +57,8 @@ final class NeighborExchange: Sendable {
     struct Snapshot: Sendable {
         var own = Own()
         var peers: [NodeID: Peer] = [:]
+        /// The records of the site in the last reply of each uplink, by the rollout's name.
+        var kept: [Uplink: [String: ReleaseRecord]] = [:]
         /// Counts the changes.
         var version = 0
         fileprivate var digest = ""
@@ -66,9 +68,10 @@ final class NeighborExchange: Sendable {
             own.members.compactMap { member in peers[member.node]?.state.map { (member, $0) } }
         }
 
-        /// The entries of the neighbors whose rollbacks count.
+        /// The entries of the neighbors whose rollbacks count, and those of the head office.
         func entries(of rollout: String) -> [NeighborState.Entry] {
             neighbors.filter(\.member.isTrusted).compactMap { $0.state.rollouts[rollout] }
+                + kept.values.compactMap { $0[rollout].map(NeighborState.Entry.init(kept:)) }
         }
     }
 
@@ -96,6 +99,17 @@ final class NeighborExchange: Sendable {
         guard environment.value.node.cluster != nil, currentOwn != snapshot.value.own else { return }
         // It is read again, so that the later of two concurrent calls has the later state.
         snapshot.update { Self.replace(with: currentOwn, in: &$0) }
+    }
+
+    /// Takes the records of a reply, in place of the uplink's last ones.
+    func take(_ records: [String: ReleaseRecord], from uplink: Uplink) {
+        guard environment.value.node.cluster != nil, records != snapshot.value.kept[uplink] ?? [:] else {
+            return
+        }
+        snapshot.update {
+            $0.kept[uplink] = records.isEmpty ? nil : records
+            $0.version += 1
+        }
     }
 
     private var currentOwn: Own {

@@ -6,9 +6,12 @@ import Logging
 import Problems
 import Support
 
-/// Takes the profile, the signed lists, the rollbacks and the active revisions that the site's other nodes have and this one lacks.
+/// Takes the profile and the signed lists that the site's other nodes have and this one lacks, and merges their records and
+/// those of the head office.
 actor NeighborFollower {
     typealias Adoption = @Sendable (NeighborState.Profile) async throws -> Void
+
+    private struct HeadOfficeOutage: Error, CustomStringConvertible { let description: String }
 
     private let exchange: NeighborExchange
     private let library: RolloutLibrary
@@ -138,17 +141,27 @@ actor NeighborFollower {
             agent.runs.note(state.rollouts.compactMapValues(\.runs), ofNeighbor: member.node)
         }
         var isDone = true
+        var unmergeable: Set<String> = []
         for (name, list) in library.lists.value where list.signer != environment.value.node.key.id {
             guard !exchange.snapshot.value.entries(of: name).isEmpty else {
                 agent.leadingRevisions.update { $0[name] = nil }
                 continue
             }
             let isMerged = await attempt("the active revision of \(name)") {
-                try await merge(name)
-                try await catchUp(on: list.rollout)
+                do {
+                    try await merge(name)
+                    try await catchUp(on: list.rollout)
+                } catch {
+                    // A new machine has nothing to serve without the link, so it waits for the head office.
+                    if !(error is HeadOfficeOutage) || agent.record(of: name) != nil {
+                        unmergeable.insert(name)
+                    }
+                    throw error
+                }
             }
             isDone = isDone && isMerged
         }
+        agent.unmergeable.update { [unmergeable] in $0 = unmergeable }
         exchange.refresh()
         return isDone
     }
@@ -179,15 +192,27 @@ actor NeighborFollower {
         agent.wake()
     }
 
-    /// A neighbor can only name revisions that the head office has signed for this site.
+    /// A record can only name revisions that the head office has signed for this site.
     private func fetchRevision(_ id: UInt64, of name: String) async throws -> Rollout {
         if let revision = await library.list(of: name, withRevision: id)?.revision(withID: id) {
             return revision
         }
+        let snapshot = exchange.snapshot.value
+        let neighbors = snapshot.neighbors.filter { $0.state.rollouts[name] != nil }
+        let sources =
+            neighbors.map { Uplink.neighbor($0.member.node) }
+            + snapshot.kept.filter { $1[name] != nil && !$0.isNeighbor }.keys
         var failure: any Error = WireError.malformed("no neighbor has answered")
-        for (member, state) in exchange.snapshot.value.neighbors where state.rollouts[name] != nil {
+        for source in sources {
+            // A rollback on this node waits for the merge, so it must not wait for a dead link.
+            if !source.isNeighbor,
+                let outage = environment.value.node.linkChannel.status.value.contacts[source]?.outage
+            {
+                failure = HeadOfficeOutage(description: outage)
+                continue
+            }
             do {
-                let bytes = try await Uplink.neighbor(member.node).get(
+                let bytes = try await source.get(
                     "rollout=\(name)&id=\(id)", limit: SignedRollout.byteLimit, environment.value)
                 let signed = try SignedRollout(parsing: bytes)
                 try check(signed, of: name)
@@ -197,9 +222,17 @@ actor NeighborFollower {
                 }
                 await library.keep(signed, forRevision: id)
                 return revision
-            } catch { failure = error }
+            } catch {
+                let isOutage = !source.isNeighbor && Self.isOutage(error)
+                failure = isOutage ? HeadOfficeOutage(description: "\(error)") : error
+            }
         }
         throw failure
+    }
+
+    /// A head office responds with 404 for a revision that it no longer knows.
+    private static func isOutage(_ error: any Error) -> Bool {
+        Uplink.isLinkFailure(error) && (error as? Uplink.Refusal)?.kind != .unsupported
     }
 
     /// Logs a failure once, and returns whether `work` has succeeded.
@@ -211,7 +244,8 @@ actor NeighborFollower {
         } catch {
             if failures.count >= NeighborState.rolloutLimit { failures = [:] }
             if !Task.isCancelled, failures.updateValue("\(error)", forKey: subject) != "\(error)" {
-                logger.warning("failed to take \(subject) from the site's other nodes: \(error)")
+                logger.warning(
+                    "failed to take \(subject) from the site's other nodes or the head office: \(error)")
             }
             return false
         }

@@ -44,10 +44,7 @@ final class NeighborRelay: Sendable {
         let connected = snapshot.neighbors.first { $0.state.isConnected == true }
         guard let neighbor = inUse ?? connected else { return nil }
         let current = environment.value
-        let hasHeadOffice =
-            !current.parents.isEmpty || current.usesClusterParents
-            || current.members.contains { $0.roles.contains(.rollout) }
-        guard current.settings.reports, hasHeadOffice else { return nil }
+        guard current.settings.reports, current.hasHeadOffice else { return nil }
         let (contacts, overdue) = (link.status.value.contacts, overdue.value)
         let isCutOff = uplinks.allSatisfy { contacts[$0]?.outage != nil || overdue.contains($0) }
         return isCutOff ? .neighbor(neighbor.member.node) : nil

@@ -32,6 +32,10 @@ final class NeighborService: Sendable {
             state.rollouts = Self.entries(library, records, agent, environment.value)
             return state
         }
+        agent.others.update { [snapshot = exchange.snapshot] in
+            $0.entries = { snapshot.value.entries(of: $0) }
+            $0.requestMerge = { snapshot.update { $0.version += 1 } }
+        }
         follower = NeighborFollower(
             exchange, library: library, records: records, agent: agent, environment, logger: logger)
         responder = NeighborResponder(
@@ -77,6 +81,24 @@ final class NeighborService: Sendable {
                 .run()
             }
             group.addTask { await self.wakeLinkForRelay() }
+        }
+    }
+
+    /// Returns when the neighbors and the head office have answered or failed, and this node has activated what it had missed.
+    func catchUp() async {
+        let current = environment.value
+        guard let cluster = current.node.cluster else { return }
+        await cluster.waitForNeighbors()
+        await cluster.gossip.waitForNeighbors()
+        await exchange.askAll()
+        if !Uplink.all(in: environment.value).isEmpty {
+            _ = try? await current.node.linkChannel.status.wait { !$0.contacts.isEmpty }
+        }
+        await follower.followRollouts()
+        _ = try? await agent.records.records.wait { [agent] records in
+            agent.leadingRevisions.value.allSatisfy { name, leading in
+                records[name].map { $0.active.id >= leading.id } ?? true
+            }
         }
     }
 

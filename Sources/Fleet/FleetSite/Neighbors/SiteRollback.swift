@@ -54,7 +54,7 @@ package struct SiteRollback: Sendable {
         notFollowed.sort()
     }
 
-    private static let later = "it follows when it reaches another node of the site"
+    private static let later = "it follows when it reaches another node of the site or the head office"
 
     private mutating func add(_ node: String, _ reason: String) {
         notFollowed.append(node)

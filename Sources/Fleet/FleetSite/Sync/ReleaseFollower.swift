@@ -14,6 +14,9 @@ final class ReleaseFollower: Sendable {
     }
 
     let rollouts: Watched<ClientRollouts>
+    /// The start of the present report, and of the last one that has failed or whose releases are stored.
+    private let reports = Watched<(begun: ContinuousClock.Instant?, ended: ContinuousClock.Instant?)>(
+        (nil, nil))
     private let enrollment: String?
     private let file: StateFile
     private let lock = AsyncMutex()
@@ -36,6 +39,19 @@ final class ReleaseFollower: Sendable {
             known = ClientRollouts(initial: [])
         }
         rollouts = Watched(known)
+    }
+
+    func beginReport(at time: ContinuousClock.Instant) { reports.update { $0.begun = time } }
+
+    func endReport() { reports.update { $0.ended = $0.begun } }
+
+    /// Returns when a report that has begun since `time` has ended, or after the timeout.
+    func waitForReport(
+        after time: ContinuousClock.Instant, within timeout: Duration, clock: any MonotonicClock
+    )
+        async
+    {
+        _ = try? await reports.wait(within: timeout, clock: clock) { $0.ended.map { $0 >= time } == true }
     }
 
     /// Takes the offers of a reply, and returns those to download.

@@ -35,7 +35,10 @@ actor SiteAgent {
     nonisolated let settled = Watched<[String: Int]>([:])
     /// The neighbors that cannot reach the head office, while this node can.
     nonisolated let cutOffNeighbors = Watched<Set<NodeID>>([])
-    /// By rollout: the revision that another node of the site serves, and that this one has missed.
+    nonisolated let others = Watched(OtherRecords())
+    /// The rollouts for which the last merge of the others' records has failed. It is set after every merge.
+    nonisolated let unmergeable = Watched<Set<String>>([])
+    /// By rollout: the revision that the site has activated, and that this node has missed.
     nonisolated let leadingRevisions = Watched<[String: Rollout]>([:])
     let library: RolloutLibrary
     let records: SiteRecords
@@ -268,7 +271,7 @@ actor SiteAgent {
         return change
     }
 
-    /// Follows the rollbacks of the site's other nodes.
+    /// Follows the rollbacks in the other records of the site.
     /// - Returns: the `id` of a revision that has to be added to `fetched` first, or nil.
     func agree(on name: String, with neighbors: [NeighborState.Entry], fetched: [Rollout]) async throws
         -> UInt64?
@@ -375,7 +378,9 @@ actor SiteAgent {
         var last: RolloutProgress?
         var fallback = PlatformFallback()
         while !Task.isCancelled {
-            guard (try? await waitForSettings(toInstall: rollout)) != nil else { return }
+            guard (try? await waitForSettings(toInstall: rollout)) != nil,
+                (try? await waitForAgreement(on: rollout)) != nil
+            else { return }
             let current = environment.value
             var seen = wakeUps.value
             guard let outcome = try? await install(rollout, &fallback) else { return }

@@ -13,6 +13,8 @@ struct SimulatedClientNode {
     private(set) var rollouts = ClientRollouts()
     /// The node that has the last report.
     private(set) var voucher: NodeID?
+    /// The tags of the revisions that the last node has offered.
+    private(set) var offeredTags: Set<Build.Tag> = []
     private var reported: ClientNodeState
 
     init(number: Int, name: String, runners: [String], _ context: SimulatedContext) {
@@ -38,6 +40,7 @@ struct SimulatedClientNode {
     /// Takes the releases of a node, runs the programs that are due, and reports the results.
     mutating func follow(_ node: inout SimulatedNode) {
         takeReleases(of: node)
+        checkPulls(through: node)
         let time = node.weekTime
         for (name, var runner) in runners.sorted(by: { $0.key < $1.key }) {
             let hasEnded = runner.work(on: rollouts.runTarget(of: name), mayStart: true, at: time, context) {
@@ -51,12 +54,31 @@ struct SimulatedClientNode {
         node.memory.clientNodes[id] = reported
     }
 
+    /// Returns the build that a pull gets.
+    /// - Parameter node: nil if none of the site's nodes answers.
+    func pull(_ tag: Build.Tag, through node: SimulatedNode?) -> Build {
+        let answer = node?.store.tags[tag] ?? context.registry[tag]
+        let decided = SharedTags(following: rollouts.decisions) { "\(Build($0).tag)" }.winner(of: "\(tag)")
+        guard let decided, context.world.bug != .pullsIgnoreRecords else { return answer }
+        if Build(decided.image) != answer {
+            context.world.note(node == nil ? .directPull : .pullPastNode, "\(name): \(tag)")
+        }
+        return Build(decided.image)
+    }
+
     private mutating func takeReleases(of node: SimulatedNode) {
         var releases: [String: SiteRelease] = [:]
+        offeredTags = []
         for (name, list) in node.disk.lists {
             let offer = node.offer(of: list)
             let isKnown = runners[name] != nil || rollouts.activeRevision(of: name) != nil
             if offer.isTargeted || isKnown { releases[name] = offer.release }
+            offeredTags.formUnion(offer.active?.content.builds.elements.map(\.tag) ?? [])
+        }
+        for name in rollouts.decisions.keys
+        where node.disk.lists[name] == nil && node.memory.isConnected == true {
+            releases[name] = SiteRelease(obstacle: SiteRelease.untargetedObstacle)
+            releases[name]?.untargeted = SiteRelease.anySerial
         }
         // The version only saves downloads, so each reply has a new one.
         let version = reported.sequence

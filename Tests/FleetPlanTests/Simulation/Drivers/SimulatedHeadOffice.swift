@@ -25,6 +25,7 @@ final class SimulatedHeadOffice {
     private(set) var hasAllRecords = true
     private var inventory = SiteDirectory()
     private var table = FleetTable()
+    private(set) var ledger = ReleaseLedger()
     private var trials = CanaryTrials()
 
     init(_ world: SimulatedWorld, registry: SimulatedRegistry, history: ReleaseHistory) {
@@ -120,6 +121,7 @@ final class SimulatedHeadOffice {
     func restore(_ backup: Disk) {
         disk = backup
         table = FleetTable()
+        ledger = ReleaseLedger()
         observations = [:]
         hasAllRecords = false
         restart()
@@ -154,14 +156,23 @@ final class SimulatedHeadOffice {
         var enrolled = report.signed.report
         let profile = profiles[enrolled.site.name]
         enrolled.site = profile?.site ?? enrolled.site
+        var missed: [String: ReleaseRecord] = [:]
         if inventory.site(ofNode: key) != nil,
             table.record(report.signed, isEnrolled: true, now: world.now * 1000) == .recorded
         {
             if let list = report.clientNodes { table.clientLists.add([list.index] + list.pages, of: node) }
             observations[node] = report.observation
             regionalParents.record(enrolled.sequence, of: key, through: parent, latest: enrolled.sequence)
+            if world.bug != .headOfficeKeepsNoRecords {
+                ledger.add(enrolled, ofSite: enrolled.site.name, lists: lists)
+            }
+            missed = ledger.news(for: enrolled, ofSite: enrolled.site.name) { name, id in
+                disk.records[name]?.history.contains { $0.id == id } == true
+            }
         }
-        return SimulatedReply(to: enrolled, lists: disk.lists, profile: profile)
+        var reply = SimulatedReply(to: enrolled, lists: disk.lists, profile: profile)
+        reply.records = missed
+        return reply
     }
 
     /// Takes the lists that a site returns because the head office has lost them.

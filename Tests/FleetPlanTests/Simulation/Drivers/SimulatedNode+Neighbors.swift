@@ -1,7 +1,7 @@
 import FleetModel
 import FleetPlan
 
-/// Follows the site's other nodes as `NeighborState` and `SiteAgreement` decide, and performs rollbacks at the site.
+/// Follows the site's other nodes and the head office's records as `NeighborState` and `SiteAgreement` decide, and performs rollbacks at the site.
 extension SimulatedNode {
     var neighborState: NeighborState {
         var record = SiteRecord(id: site.name, name: site.name)
@@ -38,10 +38,38 @@ extension SimulatedNode {
         }
         guard world.bug != .keepsRollbackOnItsNode else { return }
         for (name, list) in disk.lists.sorted(by: { $0.key < $1.key }) {
-            let entries = states.compactMap { $0.rollouts[name] }
-            agree(on: list, with: entries, neighbors)
-            catchUp(on: list, with: entries, neighbors)
+            let entries = states.compactMap { $0.rollouts[name] } + keptEntries(of: name)
+            // The merge is a task of its own, which may run later than the worker.
+            let isLate = world.fault(oneIn: 6)
+            if !isLate {
+                agree(on: list, with: entries, neighbors)
+                catchUp(on: list, with: entries, neighbors)
+            }
+            let awaitsLink =
+                disk.installed[name] == nil && memory.keptRecords[name] != nil && network.headOffice == nil
+            let isPending = SiteAgreement(
+                list, installed: recordWithRuns(of: name), site: site, neighbors: entries
+            )
+            .isPending(leading: memory.leading[name])
+            if isPending, isLate || awaitsLink {
+                memory.unmerged.insert(name)
+            } else {
+                memory.unmerged.remove(name)
+            }
         }
+    }
+
+    func keptEntries(of name: String) -> [NeighborState.Entry] {
+        memory.keptRecords[name].map { [NeighborState.Entry(kept: $0)] } ?? []
+    }
+
+    private func revisionFromHeadOffice(_ id: UInt64, of name: String) -> Rollout? {
+        guard memory.keptRecords[name] != nil,
+            let revision = network.headOffice?.disk.records[name]?.revision(withID: id),
+            revision.targets(site)
+        else { return nil }
+        world.note(.revisionFromHeadOffice, "\(self.name): \(revision.summary)")
+        return revision
     }
 
     private mutating func catchUp(
@@ -49,12 +77,15 @@ extension SimulatedNode {
     ) {
         let name = list.name
         let active = neighbors.compactMap { $0.history.active[name]?.revision.id }
-        memory.seenAtNeighbors[name, default: []].formUnion(active)
+        let kept = [memory.keptRecords[name]?.active].compactMap(\.self)
+        memory.seenAtNeighbors[name, default: []].formUnion(
+            active + kept.filter { context.site.wasActivated($0, of: name) })
         let id = SiteAgreement(list, installed: disk.installed[name], site: site, neighbors: entries)
             .leadingRevision
         guard id != memory.leading[name]?.id else { return }
         let known = ([self] + neighbors).flatMap { $0.signedRevisions(of: name) }
-        memory.leading[name] = known.first { $0.id == id }
+        memory.leading[name] =
+            known.first { $0.id == id } ?? id.flatMap { revisionFromHeadOffice($0, of: name) }
         if memory.leading[name] != nil { wakeWorkers() }
     }
 
@@ -77,14 +108,19 @@ extension SimulatedNode {
             case .keep: return
             case .fetch(let id):
                 let known = neighbors.flatMap { $0.signedRevisions(of: name) }
-                guard let revision = known.first(where: { $0.id == id }) ?? rejectedRevision(id, of: name)
+                let atNeighbors =
+                    neighbors.isEmpty ? nil : known.first { $0.id == id } ?? rejectedRevision(id, of: name)
+                guard let revision = atNeighbors ?? revisionFromHeadOffice(id, of: name)
                 else {
                     return world.log(
-                        "\(self.name): no neighbor has the revision \(id % 10_000_000) of \(name)")
+                        "\(self.name): nobody has the revision \(id % 10_000_000) of \(name)")
                 }
                 fetched.append(revision)
             case .save(let record):
-                guard canWrite() else { return }
+                guard canWrite() else {
+                    memory.toldRollbacks[name] = nil
+                    return
+                }
                 if record.active.id != before?.active.id { world.note(.rollbackFromNeighbor, self.name) }
                 save(record, for: name, record.rejected == nil ? .undo : .siteRollback)
                 return restart(.install, of: name)

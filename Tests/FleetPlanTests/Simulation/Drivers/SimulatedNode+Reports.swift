@@ -10,6 +10,9 @@ extension SimulatedNode {
         reportCount += 1
         report.sequence = reportCount
         report.rollouts = entries(of: Array(disk.lists.values))
+        for (name, installed) in disk.installed where installed.isTargeted {
+            report.rollouts[name]?.record = installed.standing(isServed: true)
+        }
         report.idleRunners = Set(runners.keys).subtracting(report.rollouts.keys)
         for (name, entry) in report.rollouts {
             guard let status = runStatus(of: name), world.bug != .promotesWithoutRuns else { continue }
@@ -46,6 +49,8 @@ extension SimulatedNode {
 
     mutating func take(_ reply: SimulatedReply) {
         if let profile = reply.profile { apply(profile) }
+        if !reply.records.isEmpty { world.note(.recordFromHeadOffice, "\(name): \(reply.records)") }
+        memory.keptRecords = reply.records
         accept(reply.lists)
     }
 

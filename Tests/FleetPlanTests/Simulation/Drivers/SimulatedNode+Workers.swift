@@ -62,7 +62,7 @@ extension SimulatedNode {
     /// Works until every attempt has ended, or is in the middle of a download.
     mutating func work() {
         for _ in 0..<Self.turnLimit {
-            guard let worker = world.pick(memory.workers.filter { $0.due <= world.now }) else { return }
+            guard let worker = world.pick(memory.workers.filter(mayContinue)) else { return }
             var steps = 1 + world.below(12)
             while steps > 0, step(worker.job, of: worker.rollout) {
                 guard !world.fault(oneIn: 400) else { return cutPower() }
@@ -70,6 +70,12 @@ extension SimulatedNode {
             }
         }
         world.expect(.convergence, false, "the attempts of \(name) do not end")
+    }
+
+    private func mayContinue(_ worker: SimulatedWorker) -> Bool {
+        let awaitsMerge =
+            worker.job == .install && worker.plan == nil && memory.unmerged.contains(worker.rollout)
+        return worker.due <= world.now && (!awaitsMerge || world.bug == .installsBeforeMerge)
     }
 
     private func position(of job: SimulatedWorker.Job, _ name: String) -> Int? {

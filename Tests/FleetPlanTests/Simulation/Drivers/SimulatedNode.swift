@@ -30,8 +30,15 @@ struct SimulatedNode {
         var clientNodes: [NodeID: ClientNodeState] = [:]
         /// By rollout: the revision that a neighbor serves, and that this node has missed.
         var leading: [String: Rollout] = [:]
-        /// The revisions that have really been active on the neighbors that the node has met.
+        /// The revisions that have really been active on the neighbors that the node has met, or that the head office has
+        /// named as the site's.
         var seenAtNeighbors: [String: Set<UInt64>] = [:]
+        /// The site's records in the head office's last reply.
+        var keptRecords: [String: ReleaseRecord] = [:]
+        /// The rollouts whose workers wait for the merge of the other records.
+        var unmerged: Set<String> = []
+        /// The rollbacks that the head office had when it last answered this node, by their rejected content.
+        var toldRollbacks: [String: Rollout.Content] = [:]
         var runsOfNeighbors: [NodeID: [String: RunResults]] = [:]
     }
 
@@ -41,6 +48,8 @@ struct SimulatedNode {
         var atNeighbors = BuildSet()
         var manifestsAtNeighbors = BuildSet()
         var upstream = BuildSet()
+        /// Nil unless the head office answers the node's own requests.
+        var headOffice: SimulatedHeadOffice?
     }
 
     let id: NodeID

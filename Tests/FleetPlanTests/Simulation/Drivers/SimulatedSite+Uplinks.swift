@@ -35,6 +35,13 @@ extension SimulatedSite {
         return UplinkSelection.uplinks(in: view, contact: contact).filter { contact($0) == .accepted }
     }
 
+    /// Whether the head office itself answers a node with the WAN.
+    var reachesHeadOffice: Bool { workingUplinks.contains(where: leadsToHeadOffice) }
+
+    private func leadsToHeadOffice(_ uplink: Uplink) -> Bool {
+        uplink.isSealed || uplink.upstream == Self.officeURL
+    }
+
     /// The builds that a node with the WAN can fetch.
     var available: BuildSet {
         guard isLinkUp else { return BuildSet() }
@@ -52,7 +59,25 @@ extension SimulatedSite {
             for uplink in uplinks {
                 let vouched = clientNodes.filter { $0.voucher == nodes[index].id }.map(\.state)
                 let reply = send(nodes[index].nextReport(clientNodes: vouched), of: nodes[index], to: uplink)
+                if leadsToHeadOffice(uplink) { observeReport(of: index) }
                 if nodes[index].hasWAN { nodes[index].take(reply) }
+            }
+        }
+    }
+
+    /// Notes which rollbacks the head office has heard of, and so has to tell the node.
+    private func observeReport(of index: Int) {
+        let node = nodes[index]
+        nodes[index].memory.toldRollbacks = [:]
+        for (name, rollback) in context.site.rollbacks.sorted(by: { $0.key < $1.key }) {
+            guard office.hasAllRecords, office.disk.lists[name]?.targets(profile.site) == true else {
+                context.site.noteForgotten(name)
+                continue
+            }
+            if rollback.isKept, node.hasWAN { nodes[index].memory.toldRollbacks[name] = rollback.rejected }
+            guard let installed = node.disk.installed[name], installed.isTargeted else { continue }
+            if installed.rejected == rollback.rejected, installed.siteRollback != nil {
+                context.site.noteKept(name)
             }
         }
     }

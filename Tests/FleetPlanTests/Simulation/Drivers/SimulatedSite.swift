@@ -49,6 +49,7 @@ final class SimulatedSite {
         }
         for index in clientNodes.indices where clientNodes[index].isOn {
             if let node = world.pick(running) { clientNodes[index].follow(&nodes[node]) }
+            clientNodes[index].checkPulls()
         }
     }
 
@@ -56,14 +57,17 @@ final class SimulatedSite {
     private func connect(_ index: Int) {
         let neighbors = running.filter { $0 != index }.map { nodes[$0] }
         var network = SimulatedNode.Network()
-        if nodes[index].hasWAN { network.upstream = available }
+        if nodes[index].hasWAN {
+            network.upstream = available
+            network.headOffice = reachesHeadOffice ? office : nil
+        }
         for neighbor in neighbors {
             network.neighbors.append(neighbor.id)
             network.atNeighbors += neighbor.store.layers
             network.manifestsAtNeighbors += neighbor.store.manifests
         }
         nodes[index].network = network
-        if !neighbors.isEmpty { nodes[index].follow(neighbors) }
+        nodes[index].follow(neighbors)
     }
 
     /// Runs `rollout rollback` on a node.
@@ -72,13 +76,23 @@ final class SimulatedSite {
         connect(index)
         guard let newest = nodes[index].disk.lists[name], let active = nodes[index].history.active[name]
         else { return }
-        let neighbors = running.filter { $0 != index }.compactMap { nodes[$0].neighborState.rollouts[name] }
+        let neighbors =
+            running.filter { $0 != index }.compactMap { nodes[$0].neighborState.rollouts[name] }
+            + nodes[index].keptEntries(of: name)
+        // The head office may keep a rollback that competes with this one, as a node that is off may.
+        let kept = office.ledger.records(ofSite: self.name)[name]?.rollback
+        let known =
+            (neighbors.compactMap(\.standing)
+                + [nodes[index].disk.installed[name]?.standing(isServed: true)].compactMap(\.self))
+        let knowsKeptRollback =
+            kept.map { kept in known.contains { $0.rollback == kept || $0.ended.contains(kept) } } ?? true
         let revision = isUndo ? newest.revision : nil
         guard nodes[index].rollBack(name, to: revision, neighbors: neighbors) else { return }
         world.note(isUndo ? .siteRollbackUndone : .siteRollback, "\(nodes[index].name): \(name)")
         if !isUndo { nodes[index].checkRollbackTarget(of: name, leaving: active) }
         // The nodes exchange nothing about a rollout that does not target them.
-        let hasAllNodes = nodes.allSatisfy { $0.isOn && $0.history.targeted.contains(name) }
+        let hasAllNodes =
+            nodes.allSatisfy { $0.isOn && $0.history.targeted.contains(name) } && knowsKeptRollback
         // The head office may have rolled back to the same content, which the node then does not reject.
         if isUndo || nodes[index].history.active[name]?.content == newest.content {
             context.site.noteUndo(returningTo: newest, hasAllNodes: hasAllNodes)

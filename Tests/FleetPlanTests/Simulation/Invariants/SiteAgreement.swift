@@ -6,6 +6,7 @@ extension SimulatedNode {
         let name = revision.name
         guard let rollback = context.site.rollbacks[name], rollback.isBinding,
             history.active[name]?.cause == .siteRollback
+                || history.active[name] == nil && memory.toldRollbacks[name] == rollback.rejected
         else {
             return
         }
@@ -63,6 +64,7 @@ extension SimulatedSite {
                     nodes.allSatisfy { $0.store.tags[build.tag] == first.store.tags[build.tag] },
                     "the nodes of \(self.name) disagree on the tag \(build.tag)")
             }
+            if lists.allSatisfy(isDecided) { checkDirectPulls(of: content) }
             guard let rollback = context.site.rollbacks[name], rollback.isBinding else { continue }
             world.expect(
                 .siteAgreement, content != rollback.rejected, "\(self.name) has lost its rollback of \(name)")

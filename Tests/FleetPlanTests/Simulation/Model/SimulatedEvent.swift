@@ -14,6 +14,7 @@ enum SimulatedEvent: CaseIterable {
     case profileThroughParent, fallbackRoute, forwardedReport
     case download, activation, earlySettings, canaryPassed, stocked, stockMissing, repair, givenUpForSpace
     case sharedTagDecided, untargetedReleased, rollbackFromNeighbor, restoreDrill
+    case recordFromHeadOffice, revisionFromHeadOffice, rollbackOutlastsMachine, directPull, pullPastNode
     case runSucceeded, runFailed, runPostponed, runInterrupted, runRetried, runOnClientNode
 
     // What the head office shows

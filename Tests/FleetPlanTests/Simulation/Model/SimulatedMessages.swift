@@ -18,6 +18,7 @@ struct SimulatedReport {
 struct SimulatedReply {
     var lists: [Rollout]
     var profile: SimulatedProfile?
+    var records: [String: ReleaseRecord] = [:]
 
     /// - Parameter lists: all that the sender has.
     init(to report: NodeReport, lists: [String: Rollout], profile: SimulatedProfile? = nil) {

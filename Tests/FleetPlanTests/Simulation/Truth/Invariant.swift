@@ -1,7 +1,7 @@
 /// What the simulation checks. Tests/README.md describes each.
 enum Invariant: CaseIterable {
     case lastGoodRelease, reachableState, activeRelease, headOfficeStock, runs, siteAgreement, regionalParent
-    case consistentTags, truthfulStatus, windows, canaries, convergence
+    case releasedTags, consistentTags, truthfulStatus, windows, canaries, convergence
 }
 
 struct Violation: CustomStringConvertible {

@@ -6,8 +6,12 @@ final class SiteHistory {
         let rejected: Rollout.Content
         /// The `id` of the newest revision that the operator's node knew.
         let newest: UInt64
-        /// False if the site may rightly have lost or overruled it, as when its machine was replaced.
+        /// False if the site may rightly have lost or overruled it, as when its machine was replaced before it had reported.
         var isBinding: Bool
+        /// Whether the head office has heard of it.
+        var isKept = false
+        /// Whether a machine was replaced since, so that only the head office may know of it.
+        var hasOutlastedMachine = false
     }
 
     /// The rollbacks that are or may be in force, by the rollout's name.
@@ -16,6 +20,9 @@ final class SiteHistory {
     var suspects: Set<BuildSet> = []
     /// The `id` of the newest revision that any node has activated.
     private var newestActivated: [String: UInt64] = [:]
+    private var activated: [String: Set<UInt64>] = [:]
+    /// The builds that any node has ever had active.
+    private(set) var releasedBuilds = BuildSet()
     /// The newest list at each rollback and undo.
     private(set) var rejectedLists: [Rollout] = []
 
@@ -44,9 +51,31 @@ final class SiteHistory {
 
     func doubtRollback(of name: String) { rollbacks[name]?.isBinding = false }
 
+    func noteKept(_ name: String) { rollbacks[name]?.isKept = true }
+
+    /// The head office was restored, or the rollout has stopped targeting the site.
+    func noteForgotten(_ name: String) {
+        rollbacks[name]?.isKept = false
+        if rollbacks[name]?.hasOutlastedMachine == true { doubtRollback(of: name) }
+    }
+
+    func noteReplacedMachine() {
+        for (name, rollback) in rollbacks {
+            if rollback.isKept {
+                rollbacks[name]?.hasOutlastedMachine = true
+            } else {
+                doubtRollback(of: name)
+            }
+        }
+    }
+
+    func wasActivated(_ id: UInt64, of name: String) -> Bool { activated[name]?.contains(id) == true }
+
     /// A revision with other content ends a rollback.
     func noteActivation(of revision: Rollout) {
         let name = revision.name
+        activated[name, default: []].insert(revision.id)
+        releasedBuilds += revision.content.builds
         newestActivated[name] = max(revision.id, newestActivated[name] ?? 0)
         guard let rollback = rollbacks[name], revision.id > rollback.newest else { return }
         if revision.content != rollback.rejected { rollbacks[name] = nil }
