@@ -35,13 +35,15 @@ private func report(_ record: ReleaseRecord?, site: String = "shop-1") -> NodeRe
 
 private func ledger(after records: [ReleaseRecord]) -> ReleaseLedger {
     var ledger = ReleaseLedger()
-    for record in records { ledger.add(report(record), ofSite: "shop", lists: [revisions[2]]) }
+    for record in records {
+        ledger.add(report(record), ofSite: "shop", lists: [revisions[2]]) { _, _ in true }
+    }
     return ledger
 }
 
 extension ReleaseLedger {
-    fileprivate func news(for record: ReleaseRecord?, isStocked: Bool = true) -> ReleaseRecord? {
-        news(for: report(record), ofSite: "shop") { _, _ in isStocked }["till"]
+    fileprivate func news(for record: ReleaseRecord?) -> ReleaseRecord? {
+        news(for: report(record), ofSite: "shop")["till"]
     }
 }
 
@@ -66,20 +68,25 @@ struct ReleaseLedgerTests {
         let kept = ledger(after: [record(2)])
         #expect(kept.news(for: record(1)) == record(2))
         #expect(kept.news(for: record(2)) == nil)
-        #expect(kept.news(for: nil, isStocked: false) == nil)
-        #expect(kept.news(for: report(nil), ofSite: "depot") { _, _ in true }.isEmpty)
+        #expect(kept.news(for: report(nil), ofSite: "depot").isEmpty)
 
         var ofLastRelease = report(record(2))
         ofLastRelease.rollouts["till"]?.record = nil
-        #expect(kept.news(for: ofLastRelease, ofSite: "shop") { _, _ in true }.isEmpty)
+        #expect(kept.news(for: ofLastRelease, ofSite: "shop").isEmpty)
     }
 
     @Test func recordsOfUnknownListsAndOfOtherTargetsAreNotKept() {
         var kept = ledger(after: [record(1, rollback: SiteRelease.Order(newest: 4, time: 1))])
         #expect(kept == ReleaseLedger())
         kept = ledger(after: [record(1, rollback: rollback)])
-        kept.add(report(nil, site: "depot"), ofSite: "shop", lists: [revisions[2]])
+        kept.add(report(nil, site: "depot"), ofSite: "shop", lists: [revisions[2]]) { _, _ in true }
         #expect(kept == ReleaseLedger())
+    }
+
+    @Test func aRecordThatCannotBeRestoredGivesWayToALaterOne() {
+        var kept = ledger(after: [record(1, rollback: rollback)])
+        kept.add(report(record(3)), ofSite: "shop", lists: [revisions[2]]) { record, _ in record.active == 3 }
+        #expect(kept.news(for: nil) == record(3))
     }
 
     @Test func theUsualRecordAddsFourBytesToAReport() throws {

@@ -184,6 +184,7 @@ package final class SiteService: Sendable {
         guard let initial else { return lists.isEmpty && isReporting }
         return initial.contains { name in
             guard let list = lists[name] else { return isReporting }
+            guard agent.mergeFailures.value[name] != .awaitsLink else { return false }
             let mayDiffer =
                 !list.rollout.promoted || list.rollout.restores != nil || agent.hasOtherRecords(of: name)
             return list.signer != node && mayDiffer && !agent.progress.value.started.contains(name)

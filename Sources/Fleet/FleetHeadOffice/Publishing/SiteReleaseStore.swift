@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPlan
 import FleetSite
 import Gossip
 import Logging
@@ -47,8 +48,8 @@ final class SiteReleaseStore: Sendable {
     /// Takes the records of a report that has been accepted, and returns those that its node has missed.
     /// - Parameters:
     ///   - report: with the site as the inventory has it.
-    ///   - isStocked: see `ReleaseLedger.news`.
-    func exchange(_ report: NodeReport, of node: NodeID, isStocked: (String, UInt64) -> Bool) -> (
+    ///   - published: this node's rollouts.
+    func exchange(_ report: NodeReport, of node: NodeID, published: [String: PublishedRollout]) -> (
         missed: [String: ReleaseRecord], hasOtherRollbacks: Bool
     ) {
         guard let key = key(of: node, claiming: report.site.name) else { return ([:], false) }
@@ -56,9 +57,11 @@ final class SiteReleaseStore: Sendable {
         let lists = site.library.lists.value.values.filter { $0.signer == own }.map(\.rollout)
         return ledger.update { ledger in
             let rollbacks = ledger.records(ofSite: key).compactMapValues(\.rollback)
-            ledger.add(report, ofSite: key, lists: lists)
+            ledger.add(report, ofSite: key, lists: lists) {
+                published[$1.name]?.canRestore($0, beside: $1) == true
+            }
             return (
-                ledger.news(for: report, ofSite: key, isStocked: isStocked),
+                ledger.news(for: report, ofSite: key),
                 rollbacks != ledger.records(ofSite: key).compactMapValues(\.rollback)
             )
         }

@@ -203,10 +203,8 @@ package struct SyncResponder: Responder {
     private func exchangeRecords(_ report: NodeReport, of node: NodeID, at site: SiteRecord?) -> [String:
         ReleaseRecord]
     {
-        let published = fleet.publisher.records
-        let (missed, hasOtherRollbacks) = fleet.releases.exchange(report, of: node) { name, id in
-            published[name]?.history.contains { $0.id == id } == true
-        }
+        let (missed, hasOtherRollbacks) = fleet.releases.exchange(
+            report, of: node, published: fleet.publisher.records)
         if hasOtherRollbacks, let site, site.nodes.count > 1 {
             fleet.sessions.resetState(ofSite: site.name)
             fleet.sessions.endPolls(of: site.nodes.compactMap { try? NodeID(parsing: $0.key) })

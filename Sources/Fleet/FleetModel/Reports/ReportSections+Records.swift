@@ -3,7 +3,7 @@ import Support
 extension ReportSections {
     private static let recordsTag = Tag(12)
     /// The numbers of ended rollbacks that are tried for each record. The head office remembers the earlier ones.
-    private static let endedLimits = [2, 0]
+    private static let endedLimits = [2, 1, 0]
 
     /// Adds the record of each entry, in the order of their names. A node without any needs no section.
     mutating func addRecords(of entries: [String: NodeReport.Entry]) {

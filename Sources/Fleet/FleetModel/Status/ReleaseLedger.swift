@@ -14,27 +14,28 @@ package struct ReleaseLedger: Sendable, Equatable {
     package func records(ofSite key: String) -> [String: ReleaseRecord] { sites[key] ?? [:] }
 
     /// Merges the records of a report, and forgets those of the rollouts that no longer target the site.
-    /// - Parameter lists: the newest list of each rollout that this node has signed.
-    package mutating func add(_ report: NodeReport, ofSite key: String, lists: [Rollout]) {
+    /// - Parameters:
+    ///   - lists: the newest list of each rollout that this node has signed.
+    ///   - canRestore: whether a node could still follow a record of that list's rollout. If not, it is forgotten too.
+    package mutating func add(
+        _ report: NodeReport, ofSite key: String, lists: [Rollout],
+        canRestore: (ReleaseRecord, Rollout) -> Bool
+    ) {
         guard sites[key] != nil || sites.count < FleetTable.nodeLimit else { return }
         var records: [String: ReleaseRecord] = [:]
         for list in lists where list.targets(report.site) {
-            let known = sites[key]?[list.name]
+            let known = sites[key]?[list.name].flatMap { canRestore($0, list) ? $0 : nil }
             let reported = report.rollouts[list.name]?.record.flatMap { $0.isCovered(by: list) ? $0 : nil }
-            records[list.name] = reported.map { known?.merging($0) ?? $0 } ?? known
+            let merged = reported.map { known?.merging($0) ?? $0 } ?? known
+            records[list.name] = merged.flatMap { $0 == known || canRestore($0, list) ? $0 : nil }
         }
         sites[key] = records.isEmpty ? nil : records
     }
 
     /// Returns the site's records that are later than the report's.
-    /// - Parameter isStocked: whether the head office still holds a rollout's revision with this `id`. If not, a node does
-    ///   better with the newest one, unless the site has rejected that.
-    package func news(for report: NodeReport, ofSite key: String, isStocked: (String, UInt64) -> Bool)
-        -> [String: ReleaseRecord]
-    {
+    package func news(for report: NodeReport, ofSite key: String) -> [String: ReleaseRecord] {
         records(ofSite: key).filter { name, record in
             let entry = report.rollouts[name]
-            guard record.rollback != nil || isStocked(name, record.active) else { return false }
             // Release 0.6.0 reports no record.
             guard let own = entry?.record else { return entry?.progress.activeRevision != record.revision }
             let later = own.merging(record)

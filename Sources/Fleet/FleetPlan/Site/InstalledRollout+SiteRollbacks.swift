@@ -37,6 +37,15 @@ extension InstalledRollout {
         return standing
     }
 
+    /// The record for a report, which has room for few ended rollbacks. Those that the head office still keeps go first.
+    /// - Parameter kept: the records in the last replies.
+    package func report(to kept: [ReleaseRecord]) -> ReleaseRecord {
+        var record = standing(isServed: true)
+        let outdated = record.ended.filter { ended in kept.contains { $0.rollback == ended } }
+        if !outdated.isEmpty { record.ended = outdated }
+        return record
+    }
+
     /// Performs an operator's `rollout rollback` for the whole site. Repeating it changes nothing.
     /// - Parameters:
     ///   - time: in seconds since 1970.

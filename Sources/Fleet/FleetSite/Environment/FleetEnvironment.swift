@@ -197,6 +197,16 @@ package struct FleetEnvironment: Sendable {
         !parents.isEmpty || usesClusterParents || members.contains { $0.roles.contains(.rollout) }
     }
 
+    /// Whether the uplink's replies come from a node that signs this node's rollouts, and not from one that passes them on.
+    func isHeadOffice(_ uplink: Uplink) -> Bool {
+        switch uplink {
+        case .sealed: true
+        case .parent: siteKeys != nil && sealedLink == nil
+        case .member(let node): trusts(node)
+        case .neighbor: false
+        }
+    }
+
     /// The other nodes of the zone that are up.
     var neighbors: [MemberView] {
         let zone = node.cluster?.gossip.credentials.zone

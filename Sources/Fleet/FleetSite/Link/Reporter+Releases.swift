@@ -6,7 +6,12 @@ import Support
 extension Reporter {
     /// Whether this node has been offered the rollout's list if it targets the site.
     func wouldHaveList(of name: String) -> Bool {
-        link.status.value.rejections[name] == nil && (isConnected || !environment.value.hasHeadOffice)
+        let (status, current) = (link.status.value, environment.value)
+        // A neighbor passes no offers on, and a regional parent may not have the list yet.
+        let hasOffers = status.contacts.contains { uplink, contact in
+            contact == .accepted && !uplink.isNeighbor && (uplink.isSealed || current.sealedLink == nil)
+        }
+        return status.rejections[name] == nil && (hasOffers || !current.hasHeadOffice)
     }
 
     /// Returns nil if the node has no list of the rollout.

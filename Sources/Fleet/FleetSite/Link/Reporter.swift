@@ -72,11 +72,11 @@ final class Reporter: Sendable {
             })
         let clients = environment.value.node.clients
         let installed = runs.records.records.value
+        let kept = neighbors.exchange.snapshot.value.kept.values
         for name in entries.keys {
             entries[name]?.progress.clients = clients.clientCount(of: name)
-            entries[name]?.record = installed[name].flatMap {
-                $0.isTargeted ? $0.standing(isServed: true) : nil
-            }
+            guard let own = installed[name], own.isTargeted else { continue }
+            entries[name]?.record = own.report(to: kept.compactMap { $0[name] })
         }
         return runs.adding(to: entries, lists: library.lists.value)
     }

@@ -101,9 +101,12 @@ final class NeighborExchange: Sendable {
         snapshot.update { Self.replace(with: currentOwn, in: &$0) }
     }
 
-    /// Takes the records of a reply, in place of the uplink's last ones.
+    /// Takes the records of a reply, in place of the uplink's last ones. They are not signed, so only the head office's count.
     func take(_ records: [String: ReleaseRecord], from uplink: Uplink) {
-        guard environment.value.node.cluster != nil, records != snapshot.value.kept[uplink] ?? [:] else {
+        guard environment.value.node.cluster != nil,
+            records.isEmpty || environment.value.isHeadOffice(uplink),
+            records != snapshot.value.kept[uplink] ?? [:]
+        else {
             return
         }
         snapshot.update {

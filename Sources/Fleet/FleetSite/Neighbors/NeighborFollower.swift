@@ -141,7 +141,7 @@ actor NeighborFollower {
             agent.runs.note(state.rollouts.compactMapValues(\.runs), ofNeighbor: member.node)
         }
         var isDone = true
-        var unmergeable: Set<String> = []
+        var failed: [String: MergeFailure] = [:]
         for (name, list) in library.lists.value where list.signer != environment.value.node.key.id {
             guard !exchange.snapshot.value.entries(of: name).isEmpty else {
                 agent.leadingRevisions.update { $0[name] = nil }
@@ -153,15 +153,14 @@ actor NeighborFollower {
                     try await catchUp(on: list.rollout)
                 } catch {
                     // A new machine has nothing to serve without the link, so it waits for the head office.
-                    if !(error is HeadOfficeOutage) || agent.record(of: name) != nil {
-                        unmergeable.insert(name)
-                    }
+                    failed[name] =
+                        error is HeadOfficeOutage && agent.record(of: name) == nil ? .awaitsLink : .final
                     throw error
                 }
             }
             isDone = isDone && isMerged
         }
-        agent.unmergeable.update { [unmergeable] in $0 = unmergeable }
+        agent.mergeFailures.update { [failed] in $0 = failed }
         exchange.refresh()
         return isDone
     }
@@ -201,7 +200,7 @@ actor NeighborFollower {
         let neighbors = snapshot.neighbors.filter { $0.state.rollouts[name] != nil }
         let sources =
             neighbors.map { Uplink.neighbor($0.member.node) }
-            + snapshot.kept.filter { $1[name] != nil && !$0.isNeighbor }.keys
+            + snapshot.kept.filter { $1[name] != nil }.keys
         var failure: any Error = WireError.malformed("no neighbor has answered")
         for source in sources {
             // A rollback on this node waits for the merge, so it must not wait for a dead link.

@@ -9,6 +9,14 @@ struct OtherRecords: Sendable {
     var requestMerge: @Sendable () -> Void = {}
 }
 
+/// What follows from a failed merge of those records.
+enum MergeFailure: Sendable {
+    /// The worker keeps waiting, because the head office is unreachable and nothing could be installed anyway.
+    case awaitsLink
+    /// The worker goes on with this node's own record.
+    case final
+}
+
 /// Keeps a worker from installing a list before the records of the site's other machines are merged.
 extension SiteAgent {
     /// Whether a neighbor or the head office has a record of the rollout.
@@ -20,7 +28,7 @@ extension SiteAgent {
     nonisolated func waitForAgreement(on list: Rollout) async throws {
         guard awaitsAgreement(on: list) else { return }
         others.value.requestMerge()
-        try await unmergeable.wait { $0.contains(list.name) || !awaitsAgreement(on: list) }
+        try await mergeFailures.wait { $0[list.name] == .final || !awaitsAgreement(on: list) }
     }
 
     private nonisolated func awaitsAgreement(on list: Rollout) -> Bool {

@@ -37,7 +37,7 @@ actor SiteAgent {
     nonisolated let cutOffNeighbors = Watched<Set<NodeID>>([])
     nonisolated let others = Watched(OtherRecords())
     /// The rollouts for which the last merge of the others' records has failed. It is set after every merge.
-    nonisolated let unmergeable = Watched<Set<String>>([])
+    nonisolated let mergeFailures = Watched<[String: MergeFailure]>([:])
     /// By rollout: the revision that the site has activated, and that this node has missed.
     nonisolated let leadingRevisions = Watched<[String: Rollout]>([:])
     let library: RolloutLibrary

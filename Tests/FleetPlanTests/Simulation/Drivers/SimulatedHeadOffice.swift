@@ -164,11 +164,11 @@ final class SimulatedHeadOffice {
             observations[node] = report.observation
             regionalParents.record(enrolled.sequence, of: key, through: parent, latest: enrolled.sequence)
             if world.bug != .headOfficeKeepsNoRecords {
-                ledger.add(enrolled, ofSite: enrolled.site.name, lists: lists)
+                ledger.add(enrolled, ofSite: enrolled.site.name, lists: lists) { [disk] in
+                    disk.records[$1.name]?.canRestore($0, beside: $1) == true
+                }
             }
-            missed = ledger.news(for: enrolled, ofSite: enrolled.site.name) { name, id in
-                disk.records[name]?.history.contains { $0.id == id } == true
-            }
+            missed = ledger.news(for: enrolled, ofSite: enrolled.site.name)
         }
         var reply = SimulatedReply(to: enrolled, lists: disk.lists, profile: profile)
         reply.records = missed

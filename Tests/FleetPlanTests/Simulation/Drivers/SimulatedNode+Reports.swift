@@ -11,7 +11,8 @@ extension SimulatedNode {
         report.sequence = reportCount
         report.rollouts = entries(of: Array(disk.lists.values))
         for (name, installed) in disk.installed where installed.isTargeted {
-            report.rollouts[name]?.record = installed.standing(isServed: true)
+            report.rollouts[name]?.record = installed.report(
+                to: [memory.keptRecords[name]].compactMap(\.self))
         }
         report.idleRunners = Set(runners.keys).subtracting(report.rollouts.keys)
         for (name, entry) in report.rollouts {
