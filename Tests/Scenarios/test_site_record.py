@@ -267,7 +267,14 @@ class BesideTheLastRelease(RecordScenario):
         hq = self.head_office()
         old = self.member("shop-1")
         old.program, self.members = V060, [old]
+        # Only a site of that release lets its nodes serve client nodes.
+        hq.stop()
+        hq.program = V060
+        hq.start()
         old.command("join", self.add_site("shop"))
+        hq.stop()
+        hq.program = PROGRAM
+        hq.start()
         old.start()
         till = self.till(wait_until(lambda: hq.command("site", "token", "shop", "--client", check=False).stdout, "the site has a token"))
         start_runner(self, till)

@@ -159,7 +159,7 @@ package final class FleetService: Sendable {
 
     /// Saves new nodes soon, so that a crash does not hide a site that then stays offline.
     private func keepTableSaved() async {
-        var saved = (count: table.value.reportCount, time: clock.now)
+        var saved = (count: 0, time: clock.now)
         await PeriodicTask.run(every: .seconds(2), starting: .afterInterval, clock: clock.monotonic) {
             await releases.save()
             let count = table.value.reportCount
