@@ -87,12 +87,15 @@ struct FleetSimulation {
 
     private func checkSettledSites() {
         let lists = fleet.office.lists
-        let obtainable = lists.filter { fleet.isObtainable($0.namedContent.builds) }
         for (site, shown) in shownSites {
+            let obtainable = lists.filter {
+                fleet.isObtainable($0.namedContent.builds) && site.canObtainActiveRevisions(of: $0.name)
+            }
             site.checkProfileAndLists(lists, shown: shown)
             site.checkActiveReleases(shown: shown)
             for node in site.nodes where node.isIdle { node.checkTagOwners(isSettled: true) }
             site.checkAgreement(on: obtainable)
+            if obtainable.count == lists.count { site.checkDirectPulls(of: lists) }
             site.checkProgramsHaveRun(obtainable)
         }
     }

@@ -68,12 +68,12 @@ struct SimulatedClientNode {
 
     private mutating func takeReleases(of node: SimulatedNode) {
         var releases: [String: SiteRelease] = [:]
-        offeredTags = []
+        var offered: [String: BuildSet] = [:]
         for (name, list) in node.disk.lists {
             let offer = node.offer(of: list)
             let isKnown = runners[name] != nil || rollouts.activeRevision(of: name) != nil
             if offer.isTargeted || isKnown { releases[name] = offer.release }
-            offeredTags.formUnion(offer.active?.content.builds.elements.map(\.tag) ?? [])
+            offered[name] = offer.active?.content.builds
         }
         for name in rollouts.decisions.keys
         where node.disk.lists[name] == nil && node.memory.isConnected == true {
@@ -85,6 +85,9 @@ struct SimulatedClientNode {
         for name in rollouts.takeOffers(releases.mapValues { _ in version }).keys {
             if let release = releases[name] { rollouts.record(release, version: version, of: name) }
         }
+        // The node may have yet to hear that a rollout was removed.
+        let existing = offered.filter { rollouts.decisions[$0.key].map { $0.active != nil } ?? true }
+        offeredTags = Set(existing.values.flatMap(\.elements).map(\.tag))
     }
 
     private mutating func report(at time: WeekTime?) {

@@ -70,14 +70,23 @@ extension SimulatedSite {
         let node = nodes[index]
         nodes[index].memory.toldRollbacks = [:]
         for (name, rollback) in context.site.rollbacks.sorted(by: { $0.key < $1.key }) {
-            guard office.hasAllRecords, office.disk.lists[name]?.targets(profile.site) == true else {
-                context.site.noteForgotten(name)
-                continue
+            func isHeld(_ id: UInt64) -> Bool {
+                office.hasAllRecords && office.disk.lists[name]?.targets(profile.site) == true
+                    && office.disk.records[name]?.history.contains { $0.id == id } == true
             }
-            if rollback.isKept, node.hasWAN { nodes[index].memory.toldRollbacks[name] = rollback.rejected }
-            guard let installed = node.disk.installed[name], installed.isTargeted else { continue }
-            if installed.rejected == rollback.rejected, installed.siteRollback != nil {
-                context.site.noteKept(name)
+            if let target = rollback.keptTarget, !isHeld(target) {
+                context.site.noteForgotten(name)
+            } else if rollback.isKept, node.hasWAN {
+                nodes[index].memory.toldRollbacks[name] = rollback.rejected
+            }
+            guard let installed = node.disk.installed[name], installed.isTargeted,
+                installed.siteRollback != nil,
+                installed.rejected == rollback.rejected
+            else { continue }
+            if isHeld(installed.active.id) {
+                context.site.noteKept(name, target: installed.active.id)
+            } else {
+                context.site.noteForgotten(name)
             }
         }
     }

@@ -68,6 +68,7 @@ extension SimulatedNode {
         if !dropped.isEmpty {
             checkActiveIsHeld(dropping: dropped)
             checkLastGoodIsHeld(dropping: dropped)
+            for active in claims where awaitsHold(active.name) { history.excused += active.builds & dropped }
         }
         guard store.changes != history.checkedChanges else { return }
         history.checkedChanges = store.changes

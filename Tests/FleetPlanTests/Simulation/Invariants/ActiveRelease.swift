@@ -2,13 +2,17 @@ import FleetModel
 
 /// The active release is kept, repaired and checked, whatever a newer one is waiting for.
 extension SimulatedNode {
+    /// A neighbor can choose a revision that this node does not hold until its next attempt.
+    func awaitsHold(_ name: String) -> Bool {
+        guard let active = history.active[name] else { return false }
+        let earlier = history.activations[name]?.dropLast() ?? []
+        let wasHeld = earlier.contains { $0.revision.id == active.revision.id && !$0.isGivenUp }
+        return active.cause != .headOffice && !wasHeld && memory.outcomes[name] == nil
+    }
+
     /// Call it when a step has ended the holds of some builds.
     func checkActiveIsHeld(dropping dropped: BuildSet) {
-        for active in claims {
-            // A neighbor can choose a revision that this node does not hold until its next attempt.
-            let earlier = history.activations[active.name]?.dropLast() ?? []
-            let wasHeld = earlier.contains { $0.revision.id == active.revision.id && !$0.isGivenUp }
-            if active.cause != .headOffice, !wasHeld, memory.outcomes[active.name] == nil { continue }
+        for active in claims where !awaitsHold(active.name) {
             world.expect(
                 .activeRelease, (active.builds & dropped).isEmpty,
                 "\(name) gives up \(active.revision.summary)")

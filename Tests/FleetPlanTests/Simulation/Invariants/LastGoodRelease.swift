@@ -35,7 +35,7 @@ extension SimulatedNode {
     /// Call it when a step has ended the holds of some builds.
     mutating func checkLastGoodIsHeld(dropping dropped: BuildSet) {
         for (name, var activations) in history.activations.sorted(by: { $0.key < $1.key }) {
-            let good = isEntitled(name) ? lastGoodReleases(of: name) : []
+            let good = isEntitled(name) && !awaitsHold(name) ? lastGoodReleases(of: name) : []
             world.expect(
                 .lastGoodRelease, good.isEmpty || good.contains { ($0.builds & dropped).isEmpty },
                 "\(self.name) has given up \(good.map(\.revision.summary))")
@@ -65,7 +65,8 @@ extension SimulatedNode {
             let restored = copy.history.active[name]
             world.expect(
                 .lastGoodRelease, good.contains { $0.content == restored?.content && copy.hasTags(of: $0) },
-                "a rollback on \(self.name) does not lead from \(active.revision.summary) to \(good.map(\.revision.summary))"
+                "a rollback on \(self.name) does not lead from \(active.revision.summary) to \(good.map(\.revision.summary)), "
+                    + "but to \(restored?.revision.summary ?? "nothing") with the tags \(copy.store.tags.values)"
             )
         }
     }

@@ -16,11 +16,14 @@ extension SimulatedClientNode {
 
 extension SimulatedSite {
     /// Checks that the tags of an active revision stay as they are when all nodes fail. Call it when the fleet has settled.
-    func checkDirectPulls(of content: Rollout.Content) {
+    func checkDirectPulls(of lists: [Rollout]) {
         // A client node may keep a rollback that the site has lost, and with it that rollback's shared tags.
-        guard context.site.rollbacks.values.allSatisfy(\.isBinding) else { return }
+        guard context.site.rollbacks.values.allSatisfy(\.isBinding), lists.allSatisfy(isDecided) else {
+            return
+        }
+        let tags = lists.filter { $0.targets(profile.site) }.flatMap(\.content.builds.elements).map(\.tag)
         for client in clientNodes {
-            for tag in content.builds.elements.map(\.tag) {
+            for tag in tags {
                 let build = client.pull(tag, through: nil)
                 world.expect(
                     .releasedTags, build == nodes[0].store.tags[tag],

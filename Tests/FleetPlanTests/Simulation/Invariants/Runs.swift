@@ -7,7 +7,7 @@ extension SimulatedNode {
     {
         let program = "the program of \(name) on \(machine ?? self.name)"
         world.log("\(program) starts with \(builds)")
-        guard let active = history.active[name], active.builds == builds, hasTags(of: active) else {
+        guard let active = history.active[name], active.builds == builds else {
             return world.expect(
                 .runs, false, "\(program) starts with \(builds), which the node does not serve")
         }

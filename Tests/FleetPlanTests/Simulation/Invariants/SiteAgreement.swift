@@ -27,7 +27,15 @@ extension SimulatedSite {
         return (ofNodes + ofClientNodes).allSatisfy { $0 <= released.id }
     }
 
-    private func isDecided(_ list: Rollout) -> Bool {
+    /// False if the site has rolled back to a build that nobody has any more. Only an undo or a new release helps then.
+    func canObtainActiveRevisions(of name: String) -> Bool {
+        let stored = nodes.reduce(office.available(for: context.platform)) { $0 + $1.store.layers }
+        return nodes.allSatisfy { node in
+            node.history.active[name].map { $0.cause == .headOffice || stored.contains($0.builds) } ?? true
+        }
+    }
+
+    func isDecided(_ list: Rollout) -> Bool {
         !list.targets(profile.site) || hasRevisionToInstall(list)
     }
 
@@ -64,7 +72,6 @@ extension SimulatedSite {
                     nodes.allSatisfy { $0.store.tags[build.tag] == first.store.tags[build.tag] },
                     "the nodes of \(self.name) disagree on the tag \(build.tag)")
             }
-            if lists.allSatisfy(isDecided) { checkDirectPulls(of: content) }
             guard let rollback = context.site.rollbacks[name], rollback.isBinding else { continue }
             world.expect(
                 .siteAgreement, content != rollback.rejected, "\(self.name) has lost its rollback of \(name)")

@@ -9,7 +9,9 @@ final class SiteHistory {
         /// False if the site may rightly have lost or overruled it, as when its machine was replaced before it had reported.
         var isBinding: Bool
         /// Whether the head office has heard of it.
-        var isKept = false
+        var isKept: Bool { keptTarget != nil }
+        /// The `id` of the revision to which it returns, as the head office has heard it.
+        var keptTarget: UInt64?
         /// Whether a machine was replaced since, so that only the head office may know of it.
         var hasOutlastedMachine = false
     }
@@ -51,11 +53,11 @@ final class SiteHistory {
 
     func doubtRollback(of name: String) { rollbacks[name]?.isBinding = false }
 
-    func noteKept(_ name: String) { rollbacks[name]?.isKept = true }
+    func noteKept(_ name: String, target: UInt64) { rollbacks[name]?.keptTarget = target }
 
-    /// The head office was restored, or the rollout has stopped targeting the site.
+    /// The head office was restored or no longer holds the target, or the rollout has stopped targeting the site.
     func noteForgotten(_ name: String) {
-        rollbacks[name]?.isKept = false
+        rollbacks[name]?.keptTarget = nil
         if rollbacks[name]?.hasOutlastedMachine == true { doubtRollback(of: name) }
     }
 
