@@ -112,7 +112,9 @@ struct SimulatedOperator {
         office.retry(name)
         // A node cannot tell whether a client node waits for the retry or for its first run.
         for site in fleet.sites where !site.clientNodes.isEmpty {
-            site.context.site.suspects.insert(list.content.builds)
+            let active = site.nodes.compactMap { $0.history.active[name]?.builds }
+            site.context.site.suspects.formUnion(
+                active + [list, list.releasedRevision].compactMap { $0?.content.builds })
         }
         // A newer list that a site returns to a restored head office replaces the retry.
         let serials = fleet.sites.flatMap(\.nodes).compactMap { $0.disk.lists[name]?.serial }

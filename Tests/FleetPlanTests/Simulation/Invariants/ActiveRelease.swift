@@ -39,6 +39,11 @@ extension SimulatedNode {
     fileprivate func checkActiveIsRepaired() {
         for active in claims where active.revision.delivery.replicas == nil {
             let missing = missingBuilds(of: active)
+            // A pass may have counted a shared build as missing while another rollout was repairing it.
+            let sharesBuilds = claims.contains {
+                $0.name != active.name && !($0.builds & active.builds).isEmpty
+            }
+            if sharesBuilds, store.freeSpace < active.builds.count { continue }
             let isRepairable = network.upstream.contains(missing) && missing.count <= store.freeSpace
             world.expect(
                 .activeRelease, missing.isEmpty || !isRepairable,

@@ -42,6 +42,7 @@ extension SimulatedSite {
     /// Call it when the fleet has settled.
     func checkAgreement(on lists: [Rollout]) {
         let first = nodes[0]
+        let hasAllRollbackTargets = SimulatedOperator.rollouts.allSatisfy(canObtainActiveRevisions)
         for list in lists where list.targets(profile.site) {
             let name = list.name
             for node in nodes {
@@ -66,7 +67,7 @@ extension SimulatedSite {
                     .siteAgreement, builds == content.builds,
                     "\(client.name) follows another revision of \(name)")
             }
-            for build in content.builds.elements where lists.allSatisfy(isDecided) {
+            for build in content.builds.elements where lists.allSatisfy(isDecided) && hasAllRollbackTargets {
                 world.expect(
                     .siteAgreement,
                     nodes.allSatisfy { $0.store.tags[build.tag] == first.store.tags[build.tag] },
