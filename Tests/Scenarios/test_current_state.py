@@ -46,9 +46,9 @@ class Refusals(CurrentScenario):
         cause = r"rejected this node's credentials.*\[\[registry.upstream\]\] registry.test.*edgenode reload"
         self.fails(cause, source=f"{APP}:v*")
         self.fails(cause, source=f"{APP}:typo")
-        self.assertEqual(problems(hq), {})
-        for words in (), ("--strict",), ("--dry-run",):
+        for words in ("--dry-run",), (), ("--strict",):
             self.fails(f"{cause}.*name it {APP}:v1@{OLD.digest}", *words)
+            self.assertEqual(bool(problems(hq)), words != ("--dry-run",))
         self.assertRegex(problems(hq)["rollout_image_refused"]["text"], cause)
         self.assertRegex(hq.command("warm", "--strict", f"{APP}:v1", check=False).stderr, cause)
 
@@ -58,6 +58,24 @@ class Refusals(CurrentScenario):
         self.assertEqual(self.released(), [OLD.digest])
         self.release("--strict")
         self.assertEqual(self.released(), [NEW.digest])
+
+    def test_an_outage_does_not_end_a_refusal(self):
+        self.office(OLD)
+        self.release()
+        self.source.hook = lambda request: "/manifests/v1" in request.path and error(403, "DENIED")
+        self.fails("403")
+        asked = []
+
+        def unavailable(request):
+            asked.append(request.path)
+            return error(503, "UNAVAILABLE")
+
+        self.source.hook = unavailable
+        wait_until(lambda: any("/manifests/v1" in path for path in asked), "the node asks again")
+        self.release("--dry-run")
+        self.assertIn("rollout_image_refused", problems(self.hq))
+        self.source.hook = lambda request: None
+        wait_until(lambda: "rollout_image_refused" not in problems(self.hq), "the problem ends")
 
     def test_every_kind_of_refusal_fails_although_the_tag_is_fresh(self):
         self.office(OLD)
@@ -96,17 +114,21 @@ class Refusals(CurrentScenario):
         source.hook = lambda request: request.path.startswith("/token") and (400, {}, b"")
         self.fails("token request returned status 400; correct this node's credentials", source=name)
 
-    def test_a_company_proxy_refuses(self):
+    def test_a_company_proxy_refuses_only_with_407(self):
         self.office(OLD)
         self.release()
         proxy = self.serve(Server())
-        for status, remedy in (407, "upstream.proxy_user"), (403, "have the proxy allow"):
+        for status in 407, 502:
             proxy.hook = lambda request, status=status: (status, {}, b"")
             self.hq.configure(f'[upstream]\nproxy = "{proxy.url}"\n[[registry.upstream]]\nname = "registry.test"\n')
             self.restart(self.hq)
             # The later attempts meet an open circuit breaker.
             for _ in range(6):
-                self.fails(remedy)
+                if status == 407:
+                    self.fails("upstream.proxy_user")
+                else:
+                    self.assertIn(OUTDATED, self.release().stderr)
+                    self.fails("omit --strict", "--strict")
 
     def test_an_import_stands_in_for_a_name_that_the_registry_lacks(self):
         hq = self.office()
@@ -118,8 +140,12 @@ class Refusals(CurrentScenario):
         hq.command("import", "--as", f"{APP}:v1", hq.folder / "layout")
         self.assertNotIn(OUTDATED, self.release("--strict").stderr)
         self.source.hook = lambda request: error(401, "UNAUTHORIZED")
-        self.assertRegex(self.release().stderr, f"{OUTDATED}.*401")
+        self.assertRegex(self.release().stderr, f"{OUTDATED}.*using an import.*401")
         self.fails("401", "--strict")
+        # Eight failures in a row would be a problem.
+        for _ in range(8):
+            self.release("--refresh", "24h")
+        self.assertNotIn("rollout_refresh_failed", problems(hq))
 
 
 class Outages(CurrentScenario):

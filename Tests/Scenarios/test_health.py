@@ -310,6 +310,38 @@ class Runners(ShopScenario):
     def test_a_postponing_program_on_a_client_node(self):
         self.check_postponing_program(self.till(self.client_token))
 
+    def test_a_runner_that_stopped_before_the_upgrade_is_a_warning(self):
+        node = self.members[0]
+        runner = start_runner(self, node)
+        self.release(1)
+        self.wait_for_run(1)
+        runner.kill()
+        runner.wait()
+        node.stop()
+        file = data_directory(node) / "fleet/runs.json"
+        records = json.loads(file.read_text())
+        del records["till"]["hasPolled"]
+        file.write_text(json.dumps(records))
+        file.with_name("runs.json.copy").unlink(missing_ok=True)
+        node.start()
+        self.release(2)
+        wait_until(lambda: progress(self.hq, "shop").get("active_revision") == 2, "revision 2 is active")
+        self.overdue(node, "runner_stopped", step=HOUR)
+        self.assertNotIn("rollout_not_run", problems(node))
+
+    def test_a_long_program_is_a_warning_even_if_a_revision_waits(self):
+        node = self.members[0]
+        (node.folder / "block").touch()
+        start_runner(self, node)
+        self.release(1)
+        wait_until((node.folder / "runs").exists, "the program starts")
+        self.release(2)
+        wait_until(lambda: progress(self.hq, "shop").get("active_revision") == 2, "revision 2 is active")
+        self.overdue(node, "runner_stopped", step=HOUR)
+        self.assertNotIn("rollout_not_run", problems(node))
+        (node.folder / "block").unlink()
+        self.ends(node, "runner_stopped")
+
     def test_a_rollout_without_a_runner_is_healthy(self):
         self.release(1)
         wait_until(lambda: progress(self.hq, "shop").get("state") == "complete", "the rollout is complete")

@@ -35,6 +35,9 @@ final class NodeDiagnostics: Sendable {
 
     func connect(_ runFile: RunFile) { self.runFile.withLock { $0 = runFile } }
 
+    /// A reload may follow the fix of a failing check.
+    func noteReload() { periodic.resetBackoff() }
+
     var adminHandler: OperatorHandler {
         AdminProtocol.doctor.handler { request, _ in try await self.doctor(offline: request.offline) }
     }

@@ -22,9 +22,23 @@ final class PeriodicChecks: Sendable {
         /// By the subject of their check.
         var failing: [String: [Problem]] = [:]
         var deadlines = Deadlines<String>()
+        /// When the set of failing checks last changed, or the node last reloaded.
+        var lastChange = ContinuousClock.now
+
+        /// In seconds. While a check fails, it grows from a second to a minute within half an hour.
+        var pause: Int64 {
+            guard !failing.isEmpty else { return PeriodicChecks.interval }
+            let age = (ContinuousClock.now - lastChange).components.seconds
+            return min(max(1, age / 30), 60)
+        }
+
+        mutating func record(_ found: [String: [Problem]]) {
+            if Set(found.keys) != Set(failing.keys) { lastChange = .now }
+            failing = found
+        }
     }
 
-    /// In seconds. While a check fails, a read repeats it after a second, so that its problem ends with its cause.
+    /// The seconds between runs while no check fails.
     private static let interval: Int64 = 300
     /// The store evicts within a minute, and an operator may be editing a file.
     private static let deadline = Duration.seconds(600)
@@ -53,6 +67,8 @@ final class PeriodicChecks: Sendable {
     /// Makes the next read of the problems repeat the checks.
     func markOutdated() { state.withLock { $0.isOutdated = true } }
 
+    func resetBackoff() { state.withLock { $0.lastChange = .now } }
+
     private func lasting(_ isolation: Problem?) -> [Problem] {
         let conditions = isolation == nil ? [:] : ["isolation": Self.peerDeadline]
         let overdue = peerDeadlines.withLock { $0.overdue(conditions, at: Self.now) }
@@ -63,8 +79,7 @@ final class PeriodicChecks: Sendable {
         await running.locked {
             let now = Self.now
             let isDue = state.withLock { state in
-                let pause = state.failing.isEmpty ? Self.interval : 1
-                guard state.isOutdated || abs(now - state.lastRun) >= pause else { return false }
+                guard state.isOutdated || abs(now - state.lastRun) >= state.pause else { return false }
                 state.isOutdated = false
                 state.lastRun = now
                 return true
@@ -73,7 +88,7 @@ final class PeriodicChecks: Sendable {
                 let failing = try? await DataDirectory.threads.get().run {
                     Self.failing(file: file, active.configuration, active.secrets)
                 }
-                if let failing { state.withLock { $0.failing = failing } } else { markOutdated() }
+                if let failing { state.withLock { $0.record(failing) } } else { markOutdated() }
             }
             return state.withLock { state in
                 let conditions = state.failing.mapValues { _ in Self.deadline }

@@ -107,6 +107,7 @@ final class ConfigurationReloader: Sendable {
     /// - Throws: `ConfigurationError` or `CommandFailure` describing the problem. The previous configuration
     ///   stays active.
     func reload() async throws -> ReloadReport {
+        parts.persistent.diagnostics.noteReload()
         guard let reading else { return ReloadReport() }
         do {
             return try await exclusively {

@@ -109,6 +109,7 @@ package struct RunnerService: Sendable {
         try await ledger.createLockFile(of: name)
         return try await ledger.update(name) { record in
             record = record ?? RunRecord()
+            record?.notePoll()
             if isIdle { record?.noteIdleRunner(ledger.target(of: name)) }
         }
     }

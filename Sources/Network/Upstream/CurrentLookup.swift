@@ -9,7 +9,7 @@ package enum CurrentLookup {
 
 extension UpstreamFailure {
     static let proxyLoginReason = "the proxy requires a user name and password"
-    /// The HTTP client does not reveal the proxy's status, so the proxy may also have failed to reach the server.
+    /// The HTTP client does not reveal the proxy's status, which may be 502 or 503, so this counts as an outage.
     static let proxyRefusalReason = "the proxy refused to connect"
     /// Precedes the status with which a token service has rejected a request.
     package static let tokenRejectionReason = "the token request returned status"
@@ -34,8 +34,6 @@ extension UpstreamFailure {
         // A backoff repeats its cause as text.
         case _ where text.contains(Self.proxyLoginReason):
             return "\(text); correct upstream.proxy_user and upstream.proxy_password_file"
-        case _ where text.contains(Self.proxyRefusalReason):
-            return "\(text); have the proxy allow and reach that host"
         case _ where text.contains(Self.tokenRejectionReason): return "\(text); \(login)"
         default: return nil
         }

@@ -53,7 +53,7 @@ extension ProblemCode {
     package static let runnerStopped = ProblemCode(
         "runner_stopped", .warning,
         summary: "a rollout's runner has stopped",
-        text: "rollout {subject}: the runner has stopped, so the next revision will not run",
+        text: "rollout {subject}: the runner has stopped, or its program has run for over six hours",
         remedy: """
             on that machine, run systemctl restart edgenode-run@{subject:shell}; if it no longer needs a runner, \
             run edgenode rollout run {subject:shell} --retire

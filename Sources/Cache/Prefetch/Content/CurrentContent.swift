@@ -21,6 +21,9 @@ package struct CurrentContent: ContentService {
     /// A message for each name that was resolved from the cache.
     package var notes: [String] { outdated.value }
 
+    /// The notes, except those about imports that stand in for names that their registry refuses.
+    package var outages: [String] { notes.filter { !$0.contains(NamePuller.importNotice) } }
+
     package func ensure(
         _ content: ContentID, as caller: Caller, options: FetchOptions, progress: @Sendable (Int64) -> Void
     ) async throws(ContentFailure) -> StoredContent {

@@ -15,6 +15,9 @@ extension FetchFailure {
 }
 
 extension NamePuller {
+    /// Precedes upstream's refusal in the warning of an import that stands in for the name.
+    package static let importNotice = "using an import, because "
+
     /// Returns upstream's present answer for a mutable name, or its failure. Only content that upstream says it does not
     /// have comes from the node or its peers. It is stale if upstream may just be hiding its own.
     package func currentAnswer(_ resource: some NamedResource, cached: NamedContent?) async -> NamedResult {
@@ -28,7 +31,7 @@ extension NamePuller {
         var suspected: UntrustedHolders?
         let sources = plan(resource, cached).importSources(after: verdict, asNode: reply.requester == .node)
         if case .found(let content, let stale)? = await substitute(
-            for: resource, cached, from: sources, "\(failure)", &suspected)
+            for: resource, cached, from: sources, "\(Self.importNotice)\(failure)", &suspected)
         {
             return .found(content, stale: verdict == .missing ? nil : stale)
         }

@@ -36,8 +36,10 @@ struct DraftResolver {
         self.earlier = earlier.flatMap { old in old.content.images.map { ($0, old.revision) } }
     }
 
-    /// A message for each name that was resolved from the cache, because its registry is unreachable.
+    /// A message for each name that was resolved from the cache.
     var outdated: [String] { current.notes }
+    /// Those of `outdated` whose registry is unreachable.
+    var outages: [String] { current.outages }
 
     mutating func resolve(_ draft: RolloutDraft) async throws -> Rollout.Content {
         // An entry can select many tags.

@@ -107,11 +107,20 @@ extension RolloutPublisher {
     func checkRefusals() async {
         for (name, refusal) in refusals
         where now - refusal.time >= Self.pause(afterFailures: refusal.attempts) {
-            var resolver = DraftResolver(environment.prefetcher)
-            if let draft = records[name]?.draft { _ = try? await resolver.resolve(draft) }
+            var resolver = DraftResolver(environment.prefetcher, after: heldRevisions(of: name))
+            var isAnswered = true
+            if let draft = records[name]?.draft {
+                let content = try? await resolver.resolve(draft)
+                isAnswered = content != nil && resolver.outages.isEmpty
+            }
             // A command may have succeeded in the meantime.
-            guard refusals[name] != nil else { continue }
-            if !noteRefusal(of: name, among: resolver.refusals) { refusals[name] = nil }
+            guard let last = refusals[name] else { continue }
+            if isAnswered {
+                refusals[name] = nil
+            } else if !noteRefusal(of: name, among: resolver.refusals) {
+                // An outage does not show that the refusal has ended.
+                refusals[name] = Refusal(problem: last.problem, attempts: last.attempts + 1, time: now)
+            }
         }
     }
 }

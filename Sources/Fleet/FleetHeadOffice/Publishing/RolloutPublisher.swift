@@ -62,6 +62,10 @@ actor RolloutPublisher {
         lists[name].flatMap { $0.signer == key.id && !$0.rollout.removed ? $0.rollout : nil }
     }
 
+    nonisolated func heldRevisions(of name: String) -> [Rollout] {
+        own(name).map { StockPlan.revisions(of: $0, records[name]) } ?? []
+    }
+
     /// Whether a newer list that a site has returned waits for a decision.
     nonisolated func hasReturnedList(_ name: String) -> Bool {
         environment.inventory.returnedSerials[name] ?? 0 > lists[name]?.rollout.serial ?? 0
@@ -103,7 +107,7 @@ actor RolloutPublisher {
         -> RolloutChange
     {
         let (plan, change, _) = try await lock.locked { @Sendable in
-            try await self.prepare(name, draft, context)
+            try await self.prepare(name, draft, context, raisesRefusal: false)
         }
         var result = try RolloutChange(
             change, of: plan, draft: draft, author: context.author, environment.prefetcher)
@@ -121,14 +125,15 @@ actor RolloutPublisher {
     func publish(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws
         -> RolloutChange
     {
-        let (plan, change, outdated) = try await prepare(name, draft, context)
+        let (plan, change, outages) = try await prepare(
+            name, draft, context, raisesRefusal: !context.isRefresh)
         let prefetcher = environment.prefetcher
         let content = try (change.list ?? plan.existing()).content
         await prefetcher.fetchAttachments(of: content.imageReferences, scope: .rootAttachments)
         try await commit(change, to: name)
         refreshed[name] = environment.clock.now
         refusals[name] = nil
-        if let reason = outdated.first, draft.refreshSeconds != nil {
+        if let reason = outages.first, draft.refreshSeconds != nil {
             noteFailedRefresh(of: name, reason)
         } else if failedRefreshes.removeValue(forKey: name) != nil || change.deletedTags.isEmpty {
             refreshProblems[name] = nil
@@ -136,9 +141,10 @@ actor RolloutPublisher {
         return try RolloutChange(change, of: plan, draft: draft, author: context.author, prefetcher)
     }
 
-    /// - Returns: also the notes about names that were resolved from the cache.
-    private func prepare(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws
-        -> (HeadOfficePlan, HeadOfficePlan.Change, outdated: [String])
+    /// - Returns: also the notes about names whose registry is unreachable.
+    private func prepare(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext, raisesRefusal: Bool)
+        async throws
+        -> (HeadOfficePlan, HeadOfficePlan.Change, outages: [String])
     {
         try plan(for: name).require(revision: context.expectedRevision)
         if let last = lists[name], last.signer != key.id, !last.rollout.removed {
@@ -156,11 +162,11 @@ actor RolloutPublisher {
         guard !draft.delivery.targets.isEmpty, (1...1 << 30).contains(draft.refreshSeconds ?? 1) else {
             throw CommandFailure(.usage, "a rollout needs a target, and a refresh interval must be positive")
         }
-        let held = own(name).map { StockPlan.revisions(of: $0, records[name]) } ?? []
-        var resolver = DraftResolver(environment.prefetcher, after: held, isStrict: context.isStrict)
+        var resolver = DraftResolver(
+            environment.prefetcher, after: heldRevisions(of: name), isStrict: context.isStrict)
         let content: Rollout.Content
         do { content = try await resolver.resolve(draft) } catch {
-            if !context.isRefresh { noteRefusal(of: name, among: resolver.refusals) }
+            if raisesRefusal { noteRefusal(of: name, among: resolver.refusals) }
             throw error
         }
         try await context.authorize(content)
@@ -169,7 +175,7 @@ actor RolloutPublisher {
         var change = try plan.create(draft, resolvedTo: content, author: context.author)
         change.notes = resolver.notes + resolver.outdated + change.notes
         change.deletedTags = resolver.deletedTags
-        return (plan, namingWinners(change, of: plan), resolver.outdated)
+        return (plan, namingWinners(change, of: plan), resolver.outages)
     }
 
     func rollBack(_ name: String, to revision: Int?, _ context: ChangeContext) async throws -> RolloutChange {

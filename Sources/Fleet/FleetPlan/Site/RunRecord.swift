@@ -25,10 +25,15 @@ package struct RunRecord: Codable, Sendable, Equatable {
     package private(set) var lastSuccess: Int?
     /// The first postponement since the last result, in seconds since 1970. A new revision does not reset it.
     package private(set) var postponedSince: Int64?
+    /// True once the runner has polled. Nil in a record of release 0.6.0, whose runner may have been disabled long ago.
+    package private(set) var hasPolled: Bool?
 
     package init() {}
 
     // MARK: decisions
+
+    /// Whether the program was started, for any revision, and the runner has not reported its end.
+    package var isRunning: Bool { status.state == .running }
 
     /// - Parameters:
     ///   - target: nil if no revision is active.
@@ -71,6 +76,8 @@ package struct RunRecord: Codable, Sendable, Equatable {
     }
 
     // MARK: events
+
+    package mutating func notePoll() { hasPolled = true }
 
     /// Records that the runner is about to start the program.
     /// - Returns: false if the program must not start.

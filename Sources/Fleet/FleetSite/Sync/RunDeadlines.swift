@@ -25,13 +25,15 @@ final class RunDeadlines: Sendable {
 
     func problems(in ledger: RunLedger, clock: FleetClock) -> [Problem] {
         var waits: [Wait: Duration] = [:]
-        var hasResult: [String: Bool] = [:]
+        var isMissed: [String: Bool] = [:]
         for (name, record) in ledger.runs.value {
             // Nothing waits for the runner of a rollout that is removed, or that is meant for other sites.
             guard let target = ledger.target(of: name), target.isOffered else { continue }
             let status = record.status(of: target, at: nil)
-            hasResult[name] = status.hasResult
-            waits[.silence(name)] = status.state == .running ? Self.busySilence : Self.idleSilence
+            isMissed[name] =
+                record.hasPolled == true && !record.isRunning
+                && record.isDue(target, at: ledger.time(for: target))
+            waits[.silence(name)] = record.isRunning ? Self.busySilence : Self.idleSilence
             if let since = record.postponedSince, !status.hasResult,
                 clock.agreedSeconds - Self.postponementSeconds >= since
             {
@@ -39,9 +41,9 @@ final class RunDeadlines: Sendable {
             }
         }
         let overdue = deadlines.withLock { [waits] in $0.overdue(waits, at: clock.seconds) }
-        return hasResult.compactMap { name, hasResult in
+        return isMissed.compactMap { name, isMissed in
             if overdue.contains(.silence(name)) {
-                return Problem(hasResult ? .runnerStopped : .rolloutNotRun, subject: name)
+                return Problem(isMissed ? .rolloutNotRun : .runnerStopped, subject: name)
             }
             return overdue.contains(.postponement(name)) ? Problem(.rolloutPostponed, subject: name) : nil
         }

@@ -16,6 +16,8 @@ import Support
 package struct MachineChecks {
     /// With fewer free bytes, a disk is full whatever the settings are.
     private static let leastFree: Int64 = 1 << 20
+    /// With this many free bytes, a disk is not full, however large the reserve is.
+    private static let ampleFree: Int64 = 512 << 20
 
     private let configuration: NodeConfiguration
     package init(configuration: NodeConfiguration) { self.configuration = configuration }
@@ -73,10 +75,11 @@ package struct MachineChecks {
         let isGuaranteed = configuration.store.guaranteedSize.bytes(of: total) > 0
         if !isGuaranteed, free < reserved {
             // A store that is full by design ends near its reserve, and only other data takes half of that.
+            let isFull = free < max(Self.leastFree, min(reserved / 2, Self.ampleFree))
             return .bad(
                 "disk", "\(room): less than store.reserved_free, so nothing new is cached", fullDiskRemedy
             )
-            .raising(free < reserved / 2 ? full : low("store.reserved_free"))
+            .raising(isFull ? full : low("store.reserved_free"))
         }
         if total > 0, free < Self.leastFree {
             return .bad("disk", "\(room): the disk is full", "free disk space").raising(full)
