@@ -34,7 +34,7 @@ struct MemberTrustTests {
     /// - Parameter renewing: the node to which the root issues the certificate, in place of a new one that joins.
     private func node(
         roles: Roles = .trustedInZone, issued: UInt64 = 1000, renewing: Node? = nil,
-        root signer: NodeKey? = nil, key: NodeKey? = nil
+        root signer: NodeKey? = nil, key: NodeKey? = nil, life: Double = 120
     ) throws -> Node {
         let key = try key ?? renewing?.signer.key ?? NodeKey.generate()
         let oneTime = try NodeKey.generate()
@@ -42,7 +42,7 @@ struct MemberTrustTests {
         let invitation = InvitationCertificate(
             cluster: cluster, key: oneTime.id, serial: renewing?.certificate.serial ?? .random(),
             zone: .standard,
-            roles: roles, issued: time, joinBy: renewing == nil ? time + 60 : time, expires: time + 120,
+            roles: roles, issued: time, joinBy: renewing == nil ? time + 60 : time, expires: time + life,
             root: signer ?? root)
         return Node(
             signer: ClientSigner(key, for: tag),
@@ -156,6 +156,8 @@ struct MemberTrustTests {
         #expect(refusal(granted.proof(vouchers), trust) == nil)
         let rejoined = try node(issued: 3000, key: before.signer.key)
         #expect(refusal(rejoined.proof(vouchers), trust) == .trustWithheld)
+        let extended = try node(issued: 3001, renewing: rejoined, life: 1.5 * NodeCertificate.lifetime)
+        #expect(refusal(extended.proof(vouchers), trust) == .trustWithheld)
     }
 
     @Test func thePinFollowsRotationsAndRejectsAFork() throws {

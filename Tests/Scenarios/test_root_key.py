@@ -7,13 +7,13 @@ import shutil
 from client_nodes import OPEN_TO_CLIENTS, data_directory, problems
 from client_protocol import unbase64url
 from cluster import status, wait_for_states
-from harness import PROGRAM, Node, token, token_table, wait_until
+from harness import PROGRAM, ROOT, Node, token, token_table, wait_until
 from member_trust import DAY
 from requirements import V060, needs_v060
 from rollouts import key_of
 from test_cluster_setup import alive, findings, peers
 from test_site_agreement import set_clock
-from test_withheld_content import HOST, PAYROLL, TOOL, Withholding, is_served
+from test_withheld_content import HOST, PAYROLL, TOOL, Withholding, forget_owner, is_served
 from upstreams import Image
 
 EXPIRING, STRICT = "cluster_certificate_expiring", "strict_expiry = true\n"
@@ -256,6 +256,7 @@ class NewCluster(SeedList):
         self.expect(second.push("own/app", "2", Image("next"), token("ci")), 201)
 
         self.assertIn("so it stays", second.command("cluster", "init", "--replace").stdout)
+        self.assertIn("cluster leave", second.command("join", "-", "--replace", stdin=self.join_token, check=False).stderr)
         self.assertFalse(json.loads(third.command("join", join_token, "--replace", "--json").stdout)["changed"])
         self.assertEqual([peers(node)["cluster"] for node in survivors], [current, current])
 
@@ -311,6 +312,29 @@ class NewCluster(SeedList):
         box.start()
         box.command("cluster", "init", "--replace")
         self.assert_refuses(box, PAYROLL, self.payroll)
+
+    def test_the_released_record_of_a_move_is_read(self) -> None:
+        (node,) = self.seed_list(1, more=self.private_source())
+        self.cache(node, PAYROLL, self.payroll)
+        self.registry.down = True
+        record = (ROOT / "Tests/Data/releases/0.7.0/moved-clusters/store-owner.json").read_text()
+        (moved,) = json.loads(record)["movedClusters"]
+        for cluster, check in (peers(node)["cluster"], self.assert_serves), (moved, self.assert_refuses):
+            node.stop()
+            forget_owner(node)
+            (data_directory(node) / "store-owner.json").write_text(record.replace(moved, cluster))
+            node.start()
+            check(node, PAYROLL, self.payroll)
+
+    def test_a_key_that_cannot_be_loaded_is_not_lost(self) -> None:
+        node = self.new_node("box")
+        node.command("cluster", "init")
+        root_key(node).chmod(0o644)
+        for words in ["invite"], ["init", "--replace"]:
+            message = node.command("cluster", *words, check=False).stderr
+            self.assertIn("mode 600", message)
+            self.assertNotIn("--replace", message)
+        self.assertEqual(list(data_directory(node).glob("*-cluster*")), [])
 
 
 class RepeatedJoin(SeedList):

@@ -112,7 +112,7 @@ struct ClusterInitCommand: AsyncParsableCommand {
         let starter = start ? try ClusterStart(options) : nil
         let location = try ClusterCommandContext(options)
         let move = replace ? try ClusterMove(location) : nil
-        let isMoving = move != nil && !location.admission.hasRootKey
+        let isMoving = try move != nil && !location.admission.hasRootKey()
         let isNew = isMoving || !location.folder.isJoined
         try check(location, isMoving: isMoving)
         var movedToken: ClusterToken?

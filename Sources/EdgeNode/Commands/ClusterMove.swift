@@ -40,6 +40,14 @@ struct ClusterMove {
 
     func prepare(with token: ClusterToken) throws {
         let own = previous.certificate
+        let prepared = try? ClusterMembership.read(location.folder.next.membership)
+        if prepared?.root != token.root, try location.admission.hasRootKey() {
+            throw CommandFailure(
+                .usage,
+                "nothing was changed, because this node has the root key of its cluster \(own.cluster), and the token is "
+                    + "for another cluster; if the token is from before a move, replace it. "
+                    + location.folder.leaving("give up this cluster and join the other one"))
+        }
         guard token.invitation.zone == own.zone else {
             let roles = own.roles.names.map { " --role \($0)" }.joined()
             throw CommandFailure(

@@ -34,6 +34,15 @@ public struct NodeCertificate: Hashable, Sendable {
     /// Whether the root issued the certificate to an existing member. No node can join with its invitation.
     package var isRenewal: Bool { invitation.joinBy == invitation.issued }
 
+    /// The lifetime of a certificate in seconds.
+    package static let lifetime = 2 * 365 * 86_400.0
+
+    /// Whether a member renewed the certificate without an operator. Such a certificate keeps the date of its predecessor,
+    /// and so spans at least one and a half lifetimes.
+    package var isAutomaticRenewal: Bool {
+        isRenewal && invitation.expires.timeIntervalSince(invitation.issued) > 1.25 * Self.lifetime
+    }
+
     /// - Parameter key: the invitation's key, which signs the certificate and is then discarded.
     public init(invitation: InvitationCertificate, node: NodeID, joined: Date, key: NodeKey) {
         self.invitation = invitation

@@ -24,18 +24,13 @@ public struct Trust: Sendable {
     public let cluster: ClusterID
     /// Whether an expired certificate ends membership. Otherwise its date has no effect.
     public internal(set) var strictExpiry: Bool
-    public private(set) var revocations: RevocationList? {
-        didSet {
-            revokedKeys = Set(revocations?.keys ?? [])
-            revokedSerials = Set(revocations?.serials ?? [])
-        }
-    }
-    /// The revocation list's entries as sets, because every datagram is checked against them.
-    private var revokedKeys: Set<NodeID> = []
-    private var revokedSerials: Set<InvitationSerial> = []
+    public private(set) var revocations: RevocationList? { didSet { collectRevoked() } }
+    /// The entries of `revocations` and `divergentLists` as sets, because every datagram is checked against them.
+    private(set) var revokedKeys: Set<NodeID> = []
+    private(set) var revokedSerials: Set<InvitationSerial> = []
     /// Other lists of the current root with entries that `revocations` lacks. They arise if the root key is used on a node
-    /// that has missed a list.
-    private(set) var divergentLists: [RevocationList] = []
+    /// that has missed a list. They apply too, but are not saved.
+    private(set) var divergentLists: [RevocationList] = [] { didSet { collectRevoked() } }
     /// The keys on the static member list, if the cluster uses one.
     private var listed: Set<NodeID>?
     /// The first key seen for each invitation. If a second key appears, both are blocked.
@@ -183,6 +178,11 @@ public struct Trust: Sendable {
         (revocations, divergentLists) = (list, [])
         for other in earlier { noteIfDivergent(other, root: root) }
         return true
+    }
+
+    private mutating func collectRevoked() {
+        revokedKeys = Set(revocations?.keys ?? []).union(divergentLists.flatMap(\.keys))
+        revokedSerials = Set(revocations?.serials ?? []).union(divergentLists.flatMap(\.serials))
     }
 
     private mutating func noteIfDivergent(_ list: RevocationList, root: NodeID) {

@@ -228,15 +228,19 @@ extension ClusterView {
         return position(of: certifiedRecord.record.node).map { !isAdmitted($0) } ?? true
     }
 
-    /// Applies a revocation list if it is newer.
+    /// Applies a revocation list if it is newer, or has entries that this node lacks.
     mutating func enforce(_ list: RevocationList) {
+        let divergentCount = trust.divergentLists.count
         do throws(TrustError) {
-            guard try trust.merge(list) else { return }
+            if try trust.merge(list) {
+                (hasUnsavedChanges, hasNewRevocations) = (true, true)
+                report(.revoked(number: list.number))
+            } else if trust.divergentLists.count == divergentCount {
+                return
+            }
         } catch {
             return report(.alarm("rejected a revocation list: \(error)"))
         }
-        (hasUnsavedChanges, hasNewRevocations) = (true, true)
-        report(.revoked(number: list.number))
         for position in members.indices where members[position].status != .left {
             let node = members[position].node
             guard

@@ -268,13 +268,13 @@ public final class GossipService: Sendable {
     /// Returns the members whose certificates stay valid if the root key is rotated now.
     package func membersToCarry() async -> CarriedMembers { await onLoop { $0.core.cluster.carried } }
 
-    /// Returns the revocation list, and the known members that it revokes by their key or their invitation. This node
+    /// Returns the revocation list, and the known members that are revoked by their key or their invitation. This node
     /// may be among them.
     package func revoked() async -> (list: RevocationList?, members: Set<NodeID>) {
         await onLoop { running in
             guard let list = running.core.cluster.trust.revocations else { return (nil, []) }
-            let keys = Set(list.keys)
-            let serials = Set(list.serials)
+            let keys = running.core.cluster.trust.revokedKeys
+            let serials = running.core.cluster.trust.revokedSerials
             let records = running.core.cluster.members.map(\.certifiedRecord) + [running.core.certifiedRecord]
             let revoked = records.filter { certified in
                 keys.contains(certified.record.node)
@@ -305,8 +305,8 @@ public final class GossipService: Sendable {
         await onLoop { running in
             let trust = running.core.cluster.trust
             guard !trust.divergentLists.isEmpty, let last = trust.revocations else { return false }
-            let serials = Set(last.serials + trust.divergentLists.flatMap(\.serials))
-            let keys = Set(last.keys + trust.divergentLists.flatMap(\.keys))
+            let serials = trust.revokedSerials
+            let keys = trust.revokedKeys
             guard max(serials.count, keys.count) <= RevocationList.entryLimit, last.number < .max else {
                 return false
             }

@@ -164,6 +164,12 @@ import Testing
         let refused = TrustError.revoked(serial: certificate.serial)
         #expect(trust.admit(certificate, key: key.id, now: cluster.start).failure == refused)
 
+        var diverged = trust
+        #expect(try diverged.merge(list(3, keys: [stranger.id], by: cluster.root)))
+        #expect(diverged.refusal(of: key.id, certificate, now: cluster.start) == refused)
+        #expect(try !diverged.merge(list(1, keys: [key.id], by: cluster.root)))
+        #expect(diverged.refusal(of: key.id, certificate, now: cluster.start) == .revoked(serial: nil))
+
         var writer = WireWriter()
         trust.encode(into: &writer)
         var restarted = cluster.trust()

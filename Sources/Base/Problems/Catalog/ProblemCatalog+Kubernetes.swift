@@ -196,8 +196,8 @@ extension ProblemCode {
         summary: "the join token is for another cluster",
         text: "the token in {subject} has no effect, because this node is in another cluster",
         remedy: """
-            to move the node and its content to the token's cluster, run `sudo cat {subject:shell} | sudo edgenode join - --replace`; \
-            to stay, delete the file and restart the node
+            replace the file with a token of this node's cluster, or delete it, and restart the node; \
+            to move the node and its content to the token's cluster instead, run `sudo cat {subject:shell} | sudo edgenode join - --replace`
             """)
 
     package static let joinTokenExpired = ProblemCode(

@@ -57,7 +57,7 @@ package struct MemberTrust: Codable, Sendable, Equatable {
             guard let certificate = proof.certificate, certificate.node == proof.member,
                 roots.verifies(certificate), certificate.joined <= certificate.invitation.deadline
             else { throw .invalidCertificate }
-            let isWithdrawn = withdrawal(of: proof.member).map { !certificate.isRenewal(after: $0) } ?? false
+            let isWithdrawn = withdrawal(of: proof.member).map { !certificate.lifts($0) } ?? false
             guard !certificate.roles.isTrustWithheld, !isWithdrawn else { throw .trustWithheld }
         }
         guard !isRevoked(member) else { throw .revoked }
@@ -124,7 +124,7 @@ package struct MemberTrust: Codable, Sendable, Equatable {
             removed = Array((keys.filter { !removed.contains($0) } + removed).prefix(Self.removedLimit))
         }
         if let granted = proof?.certificate {
-            withdrawals.removeAll { $0.value.node == granted.node && granted.isRenewal(after: $0.value) }
+            withdrawals.removeAll { $0.value.node == granted.node && granted.lifts($0.value) }
         }
         learn(members: Array(roster.members.prefix(MemberRoster.limit)))
         acceptsLegacy = acceptsLegacy && roster.acceptsLegacy
@@ -162,5 +162,10 @@ extension NodeCertificate {
     /// Only the root can supersede its withdrawal. The holder of any later join token can certify the same key.
     fileprivate func isRenewal(after other: NodeCertificate) -> Bool {
         isRenewal && invitation.issued > other.invitation.issued
+    }
+
+    /// An automatic renewal may continue a certificate from such a token, so it is no decision of the operator.
+    fileprivate func lifts(_ withdrawal: NodeCertificate) -> Bool {
+        isRenewal(after: withdrawal) && !isAutomaticRenewal
     }
 }

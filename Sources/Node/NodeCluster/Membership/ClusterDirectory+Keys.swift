@@ -51,6 +51,12 @@ extension ClusterDirectory {
             + "prints on the others; see \"A lost root key\" in docs/clusters.md"
     }
 
+    /// Whether there is no file in the place of the root key. One that cannot be read is not lost.
+    var isRootKeyAbsent: Bool {
+        var status = stat()
+        return lstat(rootKey, &status) != 0 && errno == ENOENT
+    }
+
     /// Loads the root key, and completes its replacement if a rotation was interrupted.
     /// - Parameter current: the root that the key must be, if that is known.
     func loadRootKey(_ current: NodeID?) throws(CommandFailure) -> NodeKey {
@@ -59,6 +65,13 @@ extension ClusterDirectory {
         }
         let key: NodeKey
         do { key = try NodeKeyFile.load(from: rootKey) } catch {
+            guard isRootKeyAbsent else {
+                throw CommandFailure(
+                    .noInput,
+                    "cannot load the cluster's root key \(rootKey) (\(error)); give it the owner of the data directory and mode 600. "
+                        + "If the file is damaged, replace it with a saved copy, or move it away if you have none"
+                )
+            }
             throw CommandFailure(
                 .noInput,
                 "cannot load the cluster's root key \(rootKey) (\(error)); copy it here temporarily from the machine where `edgenode cluster init` was run, or from where you keep it, and give it the owner of the data directory and mode 600"

@@ -16,7 +16,7 @@ package struct ClusterEnrollment: Sendable {
     }
 
     /// The lifetime of a certificate in seconds.
-    package static let certificateLife = 2 * 365 * 86_400.0
+    package static let certificateLife = NodeCertificate.lifetime
 
     /// Creates the root key and the cluster secret, and makes this node the first member, which its zone trusts.
     package func makeCluster(zone: Zone, roles: Roles) throws(CommandFailure) -> ClusterID {
@@ -117,7 +117,7 @@ package struct ClusterEnrollment: Sendable {
     func isDueForRenewal(_ end: Date) -> Bool { end.timeIntervalSince(now()) < Self.certificateLife / 2 }
 
     /// Issues a certificate that only restarts the membership period. It is dated just after the one that it replaces, so
-    /// it cannot undo a change of roles that this node has missed.
+    /// it cannot undo a change of roles that this node has missed. `isAutomaticRenewal` relies on that date.
     func extend(_ certificate: NodeCertificate, root: NodeKey) throws(CommandFailure) -> NodeCertificate {
         let issued = certificate.invitation.issued.addingTimeInterval(1)
         return try reissue(certificate, roles: certificate.roles, issued: issued, root: root)
@@ -228,7 +228,21 @@ package struct ClusterEnrollment: Sendable {
     }
 
     /// Whether this node has the current root key of its cluster.
-    package var hasRootKey: Bool { (try? rootKey()) != nil }
+    /// - Throws: the cause if there is a key file that may be the current key, but cannot be used.
+    package func hasRootKey() throws(CommandFailure) -> Bool {
+        do throws(CommandFailure) {
+            _ = try rootKey()
+            return true
+        } catch {
+            if folder.isRootKeyAbsent { return false }
+            guard let found = try? NodeKeyFile.load(from: folder.rootKey),
+                let membership = try? ClusterMembership.read(folder.membership),
+                let keyring = try? folder.readKeyring(root: membership.root),
+                keyring.roots?.current != found.id
+            else { throw error }
+            return false
+        }
+    }
 
     /// Returns the current root key, and the first root, which identifies the cluster.
     private func rootKey() throws(CommandFailure) -> (key: NodeKey, first: NodeID) {
