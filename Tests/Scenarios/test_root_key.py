@@ -13,7 +13,14 @@ from requirements import V060, needs_v060
 from rollouts import key_of
 from test_cluster_setup import alive, findings, peers
 from test_site_agreement import set_clock
-from test_withheld_content import HOST, PAYROLL, TOOL, Withholding, forget_owner, is_served
+from test_withheld_content import (
+    HOST,
+    PAYROLL,
+    TOOL,
+    Withholding,
+    forget_owner,
+    is_served,
+)
 from upstreams import Image
 
 EXPIRING, STRICT = "cluster_certificate_expiring", "strict_expiry = true\n"
