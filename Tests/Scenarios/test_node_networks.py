@@ -2,6 +2,7 @@
 
 import base64
 import json
+from functools import partial
 
 from client_nodes import enrollment
 from harness import wait_until
@@ -37,11 +38,12 @@ class SameFirstAddress(Members):
     def expect_second_addresses(self, nodes):
         expected = [f"10.9.0.{number}:4890" for number in (1, 2)]
 
-        def client_token():
-            invitation = json.loads(nodes[0].command("cluster", "invite", "--client", "--json").stdout)
+        def client_token(node):
+            invitation = json.loads(node.command("cluster", "invite", "--client", "--json").stdout)
             return sorted(invitation["addresses"]) == expected and invitation["token"]
 
-        token = wait_until(client_token, "the client token lists the second interfaces", 30)
+        # The till may join through either member, and each finds out by itself that its first address is shared.
+        token, _ = (wait_until(partial(client_token, node), "the client token lists the second interfaces", 30) for node in nodes)
         self.assertIn(b"10.9.0.1:4891", self.join_token(nodes[0]))
         self.assertNotIn(NAT_ADDRESS.encode(), self.join_token(nodes[0]))
         till = self.machine("till", "10.9.0.50")
