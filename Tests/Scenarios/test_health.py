@@ -80,7 +80,13 @@ class ShopScenario(HealthScenario, ClientNodeScenario):
         def is_shown():
             return problem["text"] in " ".join(self.hq.command("fleet").stdout.split()) and site_of(self.hq, "shop")["state"] == state
 
-        wait_until(is_shown, f"fleet shows {problem['code']}, and the state {state}")
+        try:
+            wait_until(is_shown, f"fleet shows {problem['code']}, and the state {state}")
+        except AssertionError as error:
+            error.add_note(self.hq.command("fleet").stdout)
+            for node in getattr(self, "members", []):
+                error.add_note(f"{node.name}:\n{node.log[-2000:]}")
+            raise
 
     def fleet_clears(self, problem):
         wait_until(lambda: problem["code"] not in json.dumps(site_of(self.hq, "shop")), f"{problem['code']} ends at the head office")
