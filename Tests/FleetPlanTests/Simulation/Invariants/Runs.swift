@@ -11,6 +11,13 @@ extension SimulatedNode {
             return world.expect(
                 .runs, false, "\(program) starts with \(builds), which the node does not serve")
         }
+        // A node can follow a rollback before it holds the target's tags, and then resolves them from its record alone.
+        let hasFollowedRollback = history.activations[name]?.contains {
+            $0.cause != .headOffice && $0.builds == builds
+        }
+        world.expect(
+            .runs, hasTags(of: active) || hasFollowedRollback == true,
+            "\(program) starts before the tags point to \(builds)")
         world.expect(.reachableState, history.targeted.contains(name), "\(program) starts, but is untargeted")
         world.expect(.runs, !runs.hasSucceeded(with: builds), "\(program) runs again with \(builds)")
         if runs.hasFailed(with: builds) {
