@@ -2,24 +2,25 @@ import Access
 import ClientConfig
 import FleetModel
 import HTTPFront
-import HeadOfficeSetup
 import Identity
 import RegistryCore
 
 /// The routes that need no login from any address (docs/access.md#require-credentials-for-everything).
 enum PublicRoutes {
-    /// The routes for joining, polling and logins check their own tokens.
+    /// The routes for joining and logins check their own tokens.
     private static let paths: Set<String> = [
-        "/healthz", "/readyz", ClientSetupInfo.path, ClientSetupInfo.path + "/", JoinRequest.path,
-        SiteProfile.path, PollRequest.path, IdentityResponder.path, "/login", NodeAdmission.path,
+        "/healthz", "/readyz", ClientSetupInfo.path, ClientSetupInfo.path + "/", IdentityResponder.path,
+        "/login",
         ClientJoinRequest.path, ClientProfile.path,
     ]
     private static let registryLoginPaths: Set<String> = ["/v2", "/v2/", "/v2/token"]
 
-    /// Puts every other route behind a `LoginGate`, so that a new route is closed unless it is listed here.
-    static func closingOthers(_ routes: [Router.Route], access: AccessRules) -> [Router.Route] {
+    /// Puts every other route behind a `LoginGate`, so that a new route is closed unless it is listed here or in `added`.
+    static func closingOthers(_ routes: [Router.Route], except added: Set<String>, access: AccessRules)
+        -> [Router.Route]
+    {
         routes.map { route in
-            if paths.contains(route.path) { return route }
+            if paths.contains(route.path) || added.contains(route.path) { return route }
             return route.wrapped { inner in
                 guard registryLoginPaths.contains(route.path) else {
                     return LoginGate(inner, access: access) {

@@ -2,70 +2,49 @@ import ArgumentParser
 
 /// The commands, grouped by task, for the parser, the first help screen and the command reference.
 enum CommandIndex {
-    struct Group: Sendable {
-        let title: String
-        /// The commands on the first help screen, each with a summary that fits on its line.
-        var common: [(command: any ParsableCommand.Type, summary: String)] = []
-        /// The commands that only `edgenode help all` lists.
-        let others: [any ParsableCommand.Type]
-
-        var commands: [any ParsableCommand.Type] { common.map { $0.command } + others }
-    }
-
-    static let groups = [
-        Group(
-            title: "Setup",
-            common: [
-                (RunCommand.self, "Run the node in the foreground"),
-                (SetupCommand.self, "Set up a head office: a registry with TLS and tokens"),
-                (ClientConfigCommand.self, "Point go, docker, podman or containerd at the node"),
-                (ConfigCommand.self, "Check or show the configuration"),
-            ],
-            others: [ClientsCommand.self, ReloadCommand.self, KubernetesCommand.self, DataFolderCommand.self]),
-        Group(
-            title: "Sites and clusters",
-            common: [
-                (ClusterCommand.self, "Create a cluster and manage its members"),
-                (SiteCommand.self, "Add, replace and remove sites"),
-                (JoinCommand.self, "Join a site or a cluster with a token"),
-                (RolloutCommand.self, "Send a release to sites, and wait until it has arrived"),
-                (FleetCommand.self, "Show the state of every site"),
-            ],
-            others: [LeaveCommand.self, PeersCommand.self, PackageCommand.self]),
-        Group(
-            title: "Content",
-            common: [
-                (ListCommand.self, "List images and modules"),
-                (WarmCommand.self, "Fetch images and modules before clients need them"),
-                (PinCommand.self, "Protect images and modules from eviction"),
-                (RemoveCommand.self, "Remove images and modules"),
-            ],
-            others: [
-                UndeleteCommand.self, UnpinCommand.self, PinsCommand.self, PublishCommand.self,
-                ExportCommand.self, ImportCommand.self, InventoryCommand.self,
-            ]),
-        Group(
-            title: "Monitoring",
-            common: [
-                (StatusCommand.self, "Show cache usage, traffic and upstream health"),
-                (DoctorCommand.self, "Diagnose problems"),
-                (WhyCommand.self, "Show why an image or module is or is not served"),
-            ],
-            others: [TopCommand.self, AlarmsCommand.self, VersionCommand.self]),
-        Group(
-            title: "Backup and storage",
-            others: [
-                BackupCommand.self, RestoreCommand.self, VerifyCommand.self, CollectCommand.self,
-                RetentionCommand.self, BucketCommand.self,
-            ]),
-        Group(
-            title: "Access and security",
-            others: [
-                LoginCommand.self, LogoutCommand.self, CredentialsCommand.self, TokenCommand.self,
-                PasswordCommand.self, TLSCommand.self, KeyCommand.self, ScanCommand.self,
-                SignatureCommand.self,
-            ]),
+    private static let own: [CommandEntry] = [
+        CommandEntry(RunCommand.self, .setup, 10, "Run the node in the foreground"),
+        CommandEntry(
+            ClientConfigCommand.self, .setup, 30, "Point go, docker, podman or containerd at the node"),
+        CommandEntry(ConfigCommand.self, .setup, 40, "Check or show the configuration"),
+        CommandEntry(ClientsCommand.self, .setup, 50),
+        CommandEntry(ReloadCommand.self, .setup, 60),
+        CommandEntry(KubernetesCommand.self, .setup, 70),
+        CommandEntry(DataFolderCommand.self, .setup, 80),
+        CommandEntry(ClusterCommand.self, .sites, 10, "Create a cluster and manage its members"),
+        CommandEntry(JoinCommand.self, .sites, 30, "Join a site or a cluster with a token"),
+        CommandEntry(LeaveCommand.self, .sites, 60),
+        CommandEntry(PeersCommand.self, .sites, 70),
+        CommandEntry(ListCommand.self, .content, 10, "List images and modules"),
+        CommandEntry(WarmCommand.self, .content, 20, "Fetch images and modules before clients need them"),
+        CommandEntry(PinCommand.self, .content, 30, "Protect images and modules from eviction"),
+        CommandEntry(RemoveCommand.self, .content, 40, "Remove images and modules"),
+        CommandEntry(UnpinCommand.self, .content, 60),
+        CommandEntry(PinsCommand.self, .content, 70),
+        CommandEntry(StatusCommand.self, .monitoring, 10, "Show cache usage, traffic and upstream health"),
+        CommandEntry(DoctorCommand.self, .monitoring, 20, "Diagnose problems"),
+        CommandEntry(WhyCommand.self, .monitoring, 30, "Show why an image or module is or is not served"),
+        CommandEntry(TopCommand.self, .monitoring, 40),
+        CommandEntry(AlarmsCommand.self, .monitoring, 50),
+        CommandEntry(VersionCommand.self, .monitoring, 60),
+        CommandEntry(VerifyCommand.self, .storage, 30),
+        CommandEntry(CollectCommand.self, .storage, 40),
+        CommandEntry(LoginCommand.self, .access, 10),
+        CommandEntry(LogoutCommand.self, .access, 20),
+        CommandEntry(CredentialsCommand.self, .access, 30),
+        CommandEntry(TokenCommand.self, .access, 40),
+        CommandEntry(PasswordCommand.self, .access, 50),
+        CommandEntry(TLSCommand.self, .access, 60),
+        CommandEntry(KeyCommand.self, .access, 70),
+        CommandEntry(ScanCommand.self, .access, 80),
+        CommandEntry(SignatureCommand.self, .access, 90),
     ]
+
+    /// The commands of the cache and of the program's features.
+    static var groups: [(title: String, entries: [CommandEntry])] {
+        let all = (own + Features.all.flatMap { $0.commands }).sorted { $0.rank < $1.rank }
+        return CommandEntry.Group.allCases.map { group in (group.rawValue, all.filter { $0.group == group }) }
+    }
 
     /// Returns the help text that the arguments ask for, or nil if they are for the parser.
     static func help(for arguments: [String]) -> String? {
@@ -77,12 +56,13 @@ enum CommandIndex {
     }
 
     private static var firstScreen: String {
-        let sections = groups.filter { !$0.common.isEmpty }.map { group -> String in
-            let lines = group.common.map { command, summary -> String in
-                let name = command.configuration.commandName ?? ""
-                return "  \(name)\(String(repeating: " ", count: max(2, 15 - name.count)))\(summary)"
+        let sections = groups.compactMap { title, entries -> String? in
+            let lines = entries.compactMap { entry -> String? in
+                let name = entry.command.configuration.commandName ?? ""
+                let padding = String(repeating: " ", count: max(2, 15 - name.count))
+                return entry.summary.map { "  \(name)\(padding)\($0)" }
             }
-            return "\(group.title):\n\(lines.joined(separator: "\n"))"
+            return lines.isEmpty ? nil : "\(title):\n\(lines.joined(separator: "\n"))"
         }
         return """
             edgenode is a peer-to-peer cache for Go modules and container images.

@@ -54,7 +54,8 @@ struct DumpReferenceCommand: ParsableCommand {
         let description = Description(
             groups: CommandIndex.groups.map { group in
                 .init(
-                    title: group.title, commands: group.commands.compactMap { $0.configuration.commandName })
+                    title: group.title,
+                    commands: group.entries.map(\.command).compactMap { $0.configuration.commandName })
             },
             settings: try NodeConfiguration.parse(text, environment: ["HOME": "/"]).names,
             metrics: try Metrics.example().render(),

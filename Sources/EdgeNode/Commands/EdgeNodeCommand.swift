@@ -8,9 +8,8 @@ import NodeEnvironment
 import Support
 
 /// The root command of the edgenode program.
-@main
-struct EdgeNodeCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct EdgeNodeCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "edgenode",
         abstract:
             "A peer-to-peer cache for Go modules and container images that keeps serving when upstreams are down.",
@@ -22,7 +21,9 @@ struct EdgeNodeCommand: AsyncParsableCommand {
             """,
         version: "edgenode \(Version.text)",
         subcommands: [DumpReferenceCommand.self],
-        groupedSubcommands: CommandIndex.groups.map { CommandGroup(name: $0.title, subcommands: $0.commands) }
+        groupedSubcommands: CommandIndex.groups.map {
+            CommandGroup(name: $0.title, subcommands: $0.entries.map(\.command))
+        }
     )
 
     /// The commands for the words that other tools use.
@@ -35,7 +36,11 @@ struct EdgeNodeCommand: AsyncParsableCommand {
         "load": "import",
     ]
 
-    static func main() async {
+    package init() {}
+
+    /// Runs the command in the process's arguments, in a program with these layers above the cache.
+    package static func main(features: [any Feature.Type]) async {
+        Features.install(features)
         crash_report_install(edgenode_version())
         RuntimeTypes.instantiate()
         // libdispatch would warn that an unprivileged process may not raise the priority of its threads.

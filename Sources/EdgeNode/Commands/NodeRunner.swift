@@ -1,4 +1,3 @@
-import FleetSiteJoin
 import FoundationEssentials
 import Glibc
 import Logging
@@ -29,7 +28,7 @@ struct NodeRunner: Sendable {
     /// The source of `configuration`.
     private let source: RestartState.Configuration?
     private let joinFailure: String?
-    private let settings: SettingsStore
+    private let features: [any Feature]
     private let output: LogOutput
     private let logger: Logger
     private let manager: ServiceManager
@@ -46,7 +45,7 @@ struct NodeRunner: Sendable {
         output.problems.restore(state.alarms)
         if let lines = state.log { output.recent.restore(lines) }
         logger = output.logger("node")
-        settings = SettingsStore(resuming: state.settings, logger: logger)
+        features = try Features.all.map { [output] in try $0.init(resuming: state, output: output) }
         manager = ServiceManager(environment: environment)
     }
 
@@ -72,7 +71,9 @@ struct NodeRunner: Sendable {
             case .failed(let error):
                 defer { output.flush() }
                 if start.isCancelled { return .stopped }
-                if settings.revert(afterFailedStart: error) { return .restart(state(with: source)) }
+                if features.contains(where: { $0.revert(afterFailedStart: error) }) {
+                    return .restart(state(with: source))
+                }
                 output.keep(.error, "failed to start: \(error)")
                 throw error
             case .signal(.reload):
@@ -100,7 +101,7 @@ struct NodeRunner: Sendable {
         do {
             let node = try await Node.start(
                 configuration, output: output, file: file, reading: read, joinFailure: joinFailure,
-                settings: settings, progress: { manager.starting($0) })
+                features: features, progress: { manager.starting($0) })
             report(.started(node))
             if let reason = await node.restarts.next(reading: read) { report(.restart(reason)) }
         } catch { report(.failed(error)) }
@@ -214,8 +215,9 @@ struct NodeRunner: Sendable {
     }
 
     private func state(with configuration: RestartState.Configuration?) -> RestartState {
-        RestartState(
-            configuration: configuration, settings: settings.plan, alarms: output.problems.latest.alarms,
-            log: output.recent.lines)
+        var state = RestartState(
+            configuration: configuration, alarms: output.problems.latest.alarms, log: output.recent.lines)
+        for feature in features { feature.save(to: &state) }
+        return state
     }
 }

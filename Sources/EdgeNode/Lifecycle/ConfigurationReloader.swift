@@ -8,14 +8,13 @@ import NodeConfig
 import NodeEnvironment
 import NodeLogging
 import Problems
-import SiteClients
 import Support
 import Synchronization
 import Warming
 
 /// Applies changes to the configuration, and to the files that it refers to, while the node runs. No
 /// connection is closed, and a failed reload leaves the previous configuration active.
-final class ConfigurationReloader: Sendable {
+package final class ConfigurationReloader: Sendable {
     /// Reads the configuration the same way as at startup.
     typealias Reading = @Sendable () throws -> NodeConfiguration
 
@@ -61,10 +60,8 @@ final class ConfigurationReloader: Sendable {
     private func clientResponder() -> any Responder {
         let access = parts.configuration.access
         let proxies = access.trustedProxies
-        let routes = PullObserver.observing(
-            parts.routes, for: parts.clients, ignoring: BuiltInImage.repository)
         let router = ClientGateResponder.wrapping(
-            Router(routes), settings: access.settings, proxies: proxies, rate: access.requestRate,
+            Router(parts.clientRoutes), settings: access.settings, proxies: proxies, rate: access.requestRate,
             source: parts.policyGeneration)
         return proxies.isEmpty ? router : TrustedProxyResponder(router, proxies: proxies)
     }
@@ -82,12 +79,12 @@ final class ConfigurationReloader: Sendable {
             guard let self else { throw CommandFailure(.unavailable, "the node is stopping") }
             return try await reload()
         }
-        return checkingHost(Router(parts.routes + routes))
+        return checkingHost(Router(routes))
     }
 
     func serves(_ server: HTTPServer, _ control: HTTPServer, _ warming: ScheduledWarming) {
         fronts.withLock { $0 = Servers(server: server, control: control, warming: warming) }
-        parts.clients.setListeners(server.addresses)
+        parts.persistent.events.send(.listening(server))
         if let tls = parts.configuration.servedTLS { recordExpiry(of: tls) }
         parts.names.serve(
             NameLearner.Server(
@@ -206,7 +203,7 @@ final class ConfigurationReloader: Sendable {
         replaceResponders(of: fronts.server)
         fronts.control.replace(try controlResponder())
         fronts.warming.apply(parts.warmingEnvironment)
-        parts.clients.recheck()
+        parts.persistent.events.send(.listenerChanged)
         changes.update { $0 += 1 }
     }
 
@@ -221,7 +218,7 @@ final class ConfigurationReloader: Sendable {
         }
         logger.problems.set([], for: Self.certificateSource)
         recordExpiry(of: tls)
-        parts.clients.recheck()
+        parts.persistent.events.send(.listenerChanged)
     }
 
     private func recordExpiry(of tls: TLSSettings) {

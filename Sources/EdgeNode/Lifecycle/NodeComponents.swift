@@ -2,23 +2,14 @@ import Access
 import AutoTLS
 import Backup
 import Bandwidth
-import BucketStore
 import ChunkStore
-import ClientAdmission
 import ClientConfig
 import ContentAdmin
 import ContentPolicy
 import DeltaTransfer
-import FleetHeadOffice
-import FleetModel
-import FleetSite
-import FleetSiteJoin
 import Glibc
 import Gossip
 import HTTPFront
-import HeadOfficeChart
-import HeadOfficeSetup
-import Hosting
 import Logging
 import NodeCluster
 import NodeConfig
@@ -31,9 +22,7 @@ import Prefetch
 import Problems
 import ProxyFront
 import PullThrough
-import Replication
 import Routing
-import SiteClients
 import StatusReport
 import StatusUI
 import Support
@@ -41,22 +30,20 @@ import Synchronization
 import Upstream
 import Vulnerabilities
 import Warming
-import Webhooks
 import ZoneCopies
 
 /// The components behind the HTTP servers: the store, the upstreams, the fetch coordinator and the endpoints.
-final class NodeComponents: Sendable {
+package final class NodeComponents: Sendable {
     let metrics: Metrics
     let status: NodeStatusSource
-    let health: HostedHealthMonitor
     private let accessProblems: AccessProblems
-    private let fleet: FleetComponents
+    /// The features' shares of the node.
+    let parts: [any NodePart]
     let persistent: PersistentComponents
-    private let auditFile: FileAuditLog?
     private let serving: Mutex<ServingComponents>
-    private let previous = RetiredComponents()
+    private let openClients: OpenClients
     /// Routes the requests of peers that use this node as their parent. Created on the first such request.
-    private let memberFront = Mutex<Router?>(nil)
+    private let memberFront = Mutex<(@Sendable (PeerIdentity) -> any Responder)?>(nil)
     /// Nil outside a cluster.
     private let loginSharing = Mutex<LoginSharing?>(nil)
     /// Nil unless the node takes part in a cluster.
@@ -66,48 +53,30 @@ final class NodeComponents: Sendable {
     private let (successions, succeeds) = AsyncStream<ServingComponents>.makeStream(
         bufferingPolicy: .bufferingNewest(1))
 
-    /// - Parameter commandSecret: the secret with which the node's own commands authenticate.
-    /// - Throws: `CommandFailure` with the remedy. Nothing is left open.
+    /// Opens the store and the features. `owner` closes whatever has been opened, also after an error.
+    /// - Throws: `CommandFailure` with the remedy.
     static func open(
-        _ configuration: NodeConfiguration, folder: DataDirectory, secrets: NodeSecrets, key: NodeKey,
-        records: SiteRecords, settings: SettingsStore,
-        commandSecret: String, logins: SessionTokenIssuer, bandwidth: BandwidthLimiter,
-        cluster: ClusterRuntime? = nil, output: LogOutput,
+        _ start: NodeStart, features: [any Feature], owner: ComponentOwner,
         progress: @escaping @Sendable (String) -> Void
     ) async throws -> NodeComponents {
-        let bucket = try BucketConnection(
-            configuration.bucket.location, configuration,
-            identity: BucketIdentity.load(configuration, from: folder), logger: output.logger("bucket"),
-            version: Version.text)
+        let output = start.output
+        var configuration = start.configuration
+        let folder = DataDirectory(configuration.node.dataDirectory)
         // Opening the store waits for the disk, so the other components are created concurrently.
         let opening = Task { [logger = output.logger("store")] in
-            let store = try await configuration.openStore(logger: logger, progress: progress)
-            do {
-                try await StateFile.onThread { StoreHandover(configuration) }.perform(
-                    in: store, logger: logger)
-            } catch {
-                await store.close()
-                throw error
-            }
-            return store
+            try await start.configuration.openStore(logger: logger, progress: progress)
         }
-        let sites = await InventoryStore(directory: folder.fleet, logger: output.logger("fleet"))
-        let clients: ServingClients
-        do {
-            clients = try await ServingClients(
-                configuration, secrets: secrets, commandSecret: commandSecret, logins: logins, output: output,
-                link: bandwidth.link)
-        } catch {
-            await abandon(opening)
-            throw error
+        owner.onStop(at: .store) {
+            opening.cancel()
+            try? await opening.value.close()
         }
-        let auditFile: FileAuditLog?
-        do { auditFile = try FileAuditLog.open(configuration, folder, logger: output.logger("audit")) } catch
-        {
-            await abandon(opening)
-            await clients.close()
-            throw error
-        }
+        let clients = try await ServingClients(
+            configuration, secrets: start.secrets, commandSecret: start.commandSecret, logins: start.logins,
+            output: output, link: start.bandwidth.link)
+        let open = OpenClients(clients)
+        owner.onStop(at: .clients) { await open.close() }
+        let auditFile = try FileAuditLog.open(configuration, folder, logger: output.logger("audit"))
+        owner.onStop(at: .auditLog) { auditFile?.close() }
         let store: ChunkStore
         do {
             store = try await withTaskCancellationHandler {
@@ -115,117 +84,45 @@ final class NodeComponents: Sendable {
             } onCancel: {
                 opening.cancel()
             }
+            try await StateFile.onThread { StoreHandover(start.configuration) }.perform(
+                in: store, logger: output.logger("store"))
         } catch {
-            await clients.close()
-            auditFile?.close()
             throw CommandFailure(opening: folder, error)
         }
-        let metrics = Metrics(bandwidth: bandwidth)
-        let audit: any AuditLog = auditFile ?? NoAuditLog()
-        let peers = cluster.map { NetworkPeerClient($0.network) }
-        let meter = cluster?.network.meter ?? SourceMeter(bandwidth: bandwidth)
-        meter.configure(isMetered: configuration.bandwidth.isMetered)
-        let deltas = DeltaService(
-            directory: folder.deltas, settings: configuration.deltaSettings, limits: .ofThisMachine,
-            store: store,
-            peers: peers, metrics: metrics.deltas, logger: output.logger("deltas"), bandwidth: bandwidth,
-            meter: meter)
-        let bucketCache =
-            configuration.bucket.cacheFor > .zero ? bucket.map { BucketCache($0.store, store: store) } : nil
-        let coordinator = FetchCoordinator(
-            store: store, metrics: metrics.content, audit: audit, peers: peers, deltas: deltas,
-            secondTier: bucketCache, meter: meter,
-            logger: output.logger("delivery"))
-        let hosting: HostingService
+        let persistent = try await PersistentComponents(start, store: store, audit: auditFile ?? NoAuditLog())
+        configuration.inherited = persistent.names.table(for: configuration)
         do {
-            hosting = try await HostingService(
-                configuration.hostedTables(of: key.id), bucket: bucket?.store, coordinator: coordinator,
-                deltas: deltas,
-                audit: audit,
-                logger: output.logger("hosting"))
-        } catch {
-            await store.close()
-            await clients.close()
-            auditFile?.close()
-            throw CommandFailure(opening: folder, error)
-        }
-        let webhooks = WebhookService.observing(
-            hosting.content, configuration, logger: output.logger("webhooks"))
-        metrics.webhooks.set { webhooks.counts }
-        let names = await NameLearner.open(
-            configuration, key: key.id, cluster: cluster, logger: output.logger("names")
-        ) { [replica = hosting.content.hosted] pattern in
-            replica.hasModule { pattern.pattern.matches($0) }
-        }
-        hosting.content.hosted.observeModules { [weak names] in names?.noteModuleChange() }
-        let siteNodes = SiteNodes(configuration, link: bandwidth.link)
-        let survey =
-            siteNodes != nil
-            ? nil
-            : SiteSurvey(
-                coordinator: coordinator, metrics: metrics, name: configuration.node.shownName ?? "this node",
-                platform: .ofThisMachine, historyFile: folder.nameHistory,
-                logger: output.logger("store"))
-        let persistent = PersistentComponents(
-            coordinator: coordinator, metrics: metrics, audit: audit, cluster: cluster, bandwidth: bandwidth,
-            nodeKey: key,
-            commandSecret: commandSecret, logins: logins, output: output, hosting: hosting, deltas: deltas,
-            history: (try? await DataDirectory.threads.get().run { TrafficHistory(path: folder.history) })
-                ?? TrafficHistory(path: nil),
-            cached: ContentOverviewCache(store), names: names, webhooks: webhooks,
-            contentPolicy: ContentPolicy(
-                mirror: DatabaseMirror(store, logger: output.logger("vulndb")),
-                firstSeen: FirstSeenLog(path: folder.firstSeen, logger: output.logger("policy")),
-                audit: audit, logger: output.logger("policy")), bucket: bucket, bucketCache: bucketCache,
-            sites: sites, settings: settings, siteNodes: siteNodes,
-            clientAuthority: ClientNodeAuthority(
-                key: key, cluster: cluster, logger: output.logger("clients")),
-            completer: ImageCompleter(
-                store: store, platform: .ofThisMachine, path: folder.pendingCompletions,
-                logger: output.logger("registry")), survey: survey)
-        do {
-            var configuration = configuration
-            configuration.inherited = names.table(for: configuration)
             let serving = try await ServingComponents(
-                configuration, secrets: secrets, clients: clients, over: persistent)
-            let fleet = try await FileBytes.onThread {
-                FleetComponents(serving, over: persistent, key: key, records: records)
+                configuration, secrets: start.secrets, clients: clients, over: persistent)
+            persistent.contentPolicy.connect(serving.prefetcher)
+            clients.accessControls.verifiedCredentials.store?.connect { [keeper = persistent.keeper] in
+                await keeper.keeps($0)
             }
-            return NodeComponents(serving, over: persistent, fleet: fleet, auditFile: auditFile)
+            var parts: [any NodePart] = []
+            for feature in features {
+                parts.append(try await feature.start(serving: serving, over: persistent))
+            }
+            persistent.events.deliver(to: parts)
+            // The parts refer to the events in turn.
+            owner.onStop(at: .clients) { persistent.events.deliver(to: []) }
+            return NodeComponents(serving, parts: parts, clients: open)
+        } catch let failure as CommandFailure {
+            throw failure
         } catch {
-            await store.close()
-            await clients.close()
-            auditFile?.close()
-            if let failure = error as? CommandFailure { throw failure }
-            throw CommandFailure(
-                .inputOutput, "cannot read the stored checksum database state: \(error)")
+            throw CommandFailure(.inputOutput, "cannot read the stored checksum database state: \(error)")
         }
     }
 
-    /// Cancels opening the store, and closes the store if it opened anyway.
-    private static func abandon(_ opening: Task<ChunkStore, any Error>) async {
-        opening.cancel()
-        if let store = try? await opening.value { await store.close() }
-    }
-
-    private init(
-        _ serving: ServingComponents, over persistent: PersistentComponents,
-        fleet: FleetComponents,
-        auditFile: FileAuditLog?
-    ) {
+    private init(_ serving: ServingComponents, parts: [any NodePart], clients: OpenClients) {
+        persistent = serving.persistent
+        metrics = persistent.metrics
+        self.parts = parts
+        openClients = clients
         accessProblems = AccessProblems(
             mirror: persistent.contentPolicy.mirror, logger: persistent.output.logger("access"))
-        accessProblems.follow(serving.configuration, identity: serving.clients.accessControls.identity)
-        HeadOfficeReport.watchProblems(logger: persistent.output.logger("fleet"))
-        health = HostedHealthMonitor(
-            persistent.hosting.content, configuration: serving.configuration, cluster: persistent.cluster,
-            logger: persistent.output.logger("hosting"))
-        status = NodeStatusSource(serving, over: persistent, health: health, fleet: fleet)
-        metrics = persistent.metrics
-        (self.persistent, self.fleet, self.auditFile) = (persistent, fleet, auditFile)
+        status = NodeStatusSource(serving, parts: parts)
         self.serving = Mutex(serving)
-        persistent.names.follow(serving.configuration, over: serving.transport)
-        persistent.clientAuthority.configure(serving.clientAuthorityEnvironment)
+        follow(serving)
         succeeds.yield(serving)
     }
 
@@ -246,14 +143,8 @@ final class NodeComponents: Sendable {
         }
     }
 
-    var clients: ClientMonitor { fleet.clients }
-    var rolloutRegistries: Set<String> {
-        clients.neededRegistries.union(fleet.service.site.followedRegistries)
-    }
-    var hasOutage: Bool { fleet.service.site.hasOutage }
+    var site: (any SiteState)? { parts.lazy.compactMap(\.site).first }
     var names: NameLearner { persistent.names }
-
-    func restoreTagsOfRollouts() async { await fleet.service.site.restoreTags() }
 
     /// Returns the current content endpoints, or nil if they still use `table` as their inherited
     /// names.
@@ -274,7 +165,7 @@ final class NodeComponents: Sendable {
             policy: current.clients.accessControls.policy, directory: current.registry.directory,
             coordinator: persistent.coordinator, sessions: persistent.logins,
             isClientNode: current.configuration.mode.isClientNode, bypasses: current.upstreams.bypasses,
-            report: PullObserver.observingFallbacks(for: clients, ignoring: BuiltInImage.repository))
+            report: NodeRoutes(of: parts, for: current).fallbackObserver)
         return RegistryTunnels(
             current.configuration, node: node, proxies: current.secrets.proxies,
             logger: persistent.output.logger("registry"))
@@ -285,13 +176,11 @@ final class NodeComponents: Sendable {
         guard let cluster = persistent.cluster else { return }
         let logger = persistent.output.logger("peers")
         let front = TunnelServer(secret: persistent.commandSecret) { [weak self] peer in
-            guard let self else { return nil }
-            let routes = serving.withLock { $0.nodeTokens }.responder(for: peer, over: presentFront)
-            return fleet.service.responder(for: peer, over: routes)
+            self?.presentFront(peer)
         }
         let content = StoreContent(
             persistent.coordinator, names: .all, tunnelServer: front,
-            hosting: { [content = persistent.hosting.content] in await content.answer($0, from: $1) },
+            hosting: { [host = persistent.host] in await host?.answer($0, from: $1) ?? .unsupported },
             deltas: { [deltas = persistent.deltas] in await deltas.answer($0, from: $1, content: $2) },
             logger: logger
         )
@@ -302,14 +191,16 @@ final class NodeComponents: Sendable {
             return query.answer(port: UInt16(clamping: listener.port))
         }
         await shareLogins(in: cluster, logger: logger)
-        let parts = ZoneComponents(configuration, cluster: cluster, over: persistent, pins: fleet.pins) {
+        let components = ZoneComponents(
+            configuration, cluster: cluster, over: persistent, pins: persistent.pins
+        ) {
             [weak self] in
             guard let upstreams = self?.serving.withLock({ $0.upstreams }) else { return false }
             return upstreams.mayLoseContent || upstreams.hasOutage(parentOutages: [:], cluster: cluster)
         } intake: { [weak self] in
             self?.serving.withLock { LocalCopyIntake(images: $0.registry.responder, modules: $0.modules) }
         }
-        zone.withLock { $0 = parts }
+        zone.withLock { $0 = components }
         try await cluster.serve(
             content, inventory: cluster.inventory(of: persistent.store, logger: logger),
             link: persistent.bandwidth.link)
@@ -326,7 +217,7 @@ final class NodeComponents: Sendable {
         loginSharing.withLock { $0 = sharing }
     }
 
-    private var presentFront: Router {
+    private var presentFront: @Sendable (PeerIdentity) -> any Responder {
         memberFront.withLock { front in
             if let front { return front }
             var routes = [
@@ -335,7 +226,12 @@ final class NodeComponents: Sendable {
             if let rotation = persistent.cluster?.rotation {
                 routes.append(Router.Route(.exact(RotationService.path), about: "key rotations", rotation))
             }
-            let present = Router(routes + serving.withLock { $0 }.memberRoutes(status, fleet))
+            let current = serving.withLock { $0 }
+            let added = NodeRoutes(of: parts, for: current)
+            let router = Router(routes + current.memberRoutes(status, adding: added))
+            let present: @Sendable (PeerIdentity) -> any Responder = { [wrap = added.wrapForMember] in
+                wrap($0, router)
+            }
             front = present
             return present
         }
@@ -343,12 +239,16 @@ final class NodeComponents: Sendable {
 
     var policyGeneration: (any PolicyGeneration.Source)? { serving.withLock { $0 }.policyGeneration }
 
-    /// The routes that every HTTP server serves.
-    var routes: [Router.Route] { serving.withLock { $0 }.routes(status, fleet) }
+    /// The routes of the clients' listener.
+    var clientRoutes: [Router.Route] {
+        let current = serving.withLock { $0 }
+        let added = NodeRoutes(of: parts, for: current)
+        return added.wrapForClients(current.routes(status, adding: added))
+    }
 
     var warmingEnvironment: ScheduledWarming.Environment {
         let current = serving.withLock { $0 }
-        return (current.configuration, current.parser, current.content, current.pinStore(fleet))
+        return (current.configuration, current.parser, current.content, current.pinStore)
     }
 
     var bypasses: BypassMonitor { serving.withLock { $0.upstreams.bypasses } }
@@ -357,26 +257,28 @@ final class NodeComponents: Sendable {
         AdminProtocol.upstreams.handler { [bypasses] query, _ in await bypasses.answer(query) }
     }
 
-    /// Returns the routes that only the node's own commands may use.
+    /// Returns the routes of the listener for the node's own commands.
     func controlRoutes(reload: @escaping AdminResponder.Reload) throws(CommandFailure) -> [Router.Route] {
-        [
+        let current = serving.withLock { $0 }
+        let added = NodeRoutes(of: parts, for: current)
+        return current.routes(status, adding: added) + [
             Router.Route(
                 .prefix(AdminProtocol.prefix), about: "administration",
                 AdminResponder(
-                    administration: try serving.withLock { $0 }.administration(fleet),
+                    administration: try current.administration(added.fleet),
                     token: persistent.commandSecret, audit: persistent.audit, cluster: persistent.cluster,
-                    peers: serving.withLock { $0 }.peersReport,
+                    peers: current.peersReport,
                     backup: BackupResponder(
-                        LocalBackupNode(persistent.hosting, pins: fleet.pins, audit: persistent.audit)),
-                    runners: fleet.service.site.runners,
-                    others: [persistent.diagnostics.adminHandler, upstreamsHandler]
+                        LocalBackupNode(persistent.hosting, pins: persistent.pins, audit: persistent.audit)),
+                    runners: added.fleet?.site.runners,  // SEAM(admin)
+                    others: [persistent.diagnostics.adminHandler, upstreamsHandler] + added.adminCalls
                         + AdminHandlers.clientNodes(
-                            persistent.clientAuthority, table: fleet.service.site.clientNodes.table),
+                            persistent.clientAuthority, table: added.fleet!.site.clientNodes.table),  // SEAM(trust)
                     reload: reload))
         ]
     }
 
-    /// Applies a new configuration and the current contents of its files. This replaces `routes`.
+    /// Applies a new configuration and the current contents of its files. This replaces the routes.
     ///
     /// - Parameter prepare: runs after the new components are built and before anything is replaced.
     /// - Throws: an error with the remedy. Nothing has changed in that case.
@@ -397,13 +299,12 @@ final class NodeComponents: Sendable {
             next = try await ServingComponents(
                 configuration, secrets: secrets, clients: clients, over: persistent)
             try await prepare()
-            try await persistent.hosting.content.configure(configuration.hostedTables(of: fleet.node))
+            for part in parts { try await part.prepare(for: configuration) }
             try persistent.store.applyLimits(of: configuration.storeConfiguration)
         } catch {
             await clients.close()
             throw error
         }
-        persistent.webhooks.configure(configuration.webhooks)
         await removeShadowedModules(last, next)
         // This comes first, so that the fetches that the new configuration starts wait for new neighbors.
         if configuration.mode.cluster.list != last.configuration.mode.cluster.list {
@@ -416,14 +317,14 @@ final class NodeComponents: Sendable {
         persistent.siteNodes?.configure(configuration)
         persistent.deltas.configure(configuration.deltaSettings)
         persistent.coordinator.meter.configure(isMetered: configuration.bandwidth.isMetered)
-        previous.retire(last.clients)
+        openClients.replace(with: clients)
         await CachedSources.follow(
             configuration, in: persistent.store, logger: persistent.output.logger("store"))
-        await health.configure(configuration)
+        for part in parts { await part.finishReload(configuration) }
         // The report that follows a reload may leave before the node has its certificate for client nodes.
         await persistent.clientAuthority.refresh()
         if persistent.clientAuthority.ownAddress != clientListener {
-            persistent.linkChannel.send(.reportRequested)
+            persistent.events.send(.contactChanged)
         }
     }
 
@@ -438,15 +339,21 @@ final class NodeComponents: Sendable {
 
     private func serve(by next: ServingComponents) {
         serving.withLock { $0 = next }
-        memberFront.withLock { $0 = nil }
-        persistent.names.follow(next.configuration, over: next.transport)
         status.follows(next.upstreams)
         status.follows(SiteNodeContents(next.transport))
-        accessProblems.follow(next.configuration, identity: next.clients.accessControls.identity)
         persistent.output.problems.setEnrollment(next.configuration.siteNode)
-        persistent.clientAuthority.configure(next.clientAuthorityEnvironment)
-        fleet.configure(next, persistent)
+        follow(next)
+        persistent.events.send(.serving(next))
+        memberFront.withLock { $0 = nil }
         succeeds.yield(next)
+    }
+
+    private func follow(_ serving: ServingComponents) {
+        let configuration = serving.configuration
+        persistent.names.follow(configuration, over: serving.transport)
+        accessProblems.follow(configuration, identity: serving.clients.accessControls.identity)
+        persistent.clientAuthority.configure(serving.clientAuthorityEnvironment)
+        persistent.output.logger("node").problems.set(configuration.siteProblems, for: .site("enrollment"))
     }
 
     /// Cached modules never expire, so public ones must be removed when a parent starts to host their paths.
@@ -468,37 +375,28 @@ final class NodeComponents: Sendable {
         }
     }
 
-    /// Runs background work until the task is cancelled.
+    /// Runs the background work of each configuration in turn, until the task is canceled.
     func maintain() async {
-        async let cache: Void? = persistent.bucketCache?.run()
         let sharing = loginSharing.withLock { $0 }
+        let zone = zone.withLock { $0 }
         async let logins: Void? = sharing?.run()
-        async let copying: Void? = zone.withLock { $0 }?.run()
+        async let copying: Void? = zone?.run()
         var work: Task<Void, Never>?
-        for await parts in successions {
+        for await serving in successions {
             work?.cancel()
             await work?.value
-            work = Task {
-                async let keeping: Void = fleet.keep(parts, persistent)
-                async let completing: Void = parts.completeImages(
-                    persistent.completer, zone: zone.withLock { $0 })
-                await parts.maintain()
-                await completing
-                await keeping
-            }
+            let own: [ComponentOwner.Action] = [
+                { await serving.keep() },
+                { await serving.completeImages(serving.persistent.completer, zone: zone) },
+                { await serving.maintain() },
+            ]
+            let services = own + parts.map { part in { @Sendable in await part.maintain(serving) } }
+            work = Task { await ComponentOwner.runConcurrently(services) }
         }
         work?.cancel()
         await work?.value
-        await cache
         await copying
         await logins
-    }
-
-    /// Reports to the head office and installs rollouts until the task is cancelled.
-    /// - Parameter apply: applies the settings of the active rollouts.
-    func runFleet(link: any LinkHost, apply: @escaping @Sendable (SettingsLayer?) async throws -> Void) async
-    {
-        await fleet.service.run(link: link, apply: apply)
     }
 
     /// Records the traffic history until the task is cancelled.
@@ -516,14 +414,5 @@ final class NodeComponents: Sendable {
     }
 
     /// Closes the unused clients of previous configurations until the task is cancelled.
-    func closeUnused() async { await previous.closeUnused(persistent.output.logger("node")) }
-
-    /// Closes all components. The store closes last, followed only by the audit log.
-    func close() async {
-        await persistent.cluster?.stop()
-        await previous.close()
-        await serving.withLock { $0 }.clients.close()
-        await persistent.store.close()
-        auditFile?.close()
-    }
+    func closeUnused() async { await openClients.closeUnused(persistent.output.logger("node")) }
 }

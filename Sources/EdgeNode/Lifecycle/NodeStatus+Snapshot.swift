@@ -11,8 +11,7 @@ extension ProblemSource {
 
 extension NodeStatus {
     /// Fills in the problems and alarms, and every field that repeats them as text.
-    /// - Parameter siteName: the name for `site`, if only problems make it appear.
-    mutating func setProblems(from snapshot: ProblemRegistry.Snapshot, siteName: String) {
+    mutating func setProblems(from snapshot: ProblemRegistry.Snapshot) {
         let problems = snapshot.problems
         activeProblems = problems
         alarmDetails = snapshot.alarms.map(\.problem)
@@ -31,18 +30,6 @@ extension NodeStatus {
             return Check(name: check.name, summary: check.summary, problem: problem)
         }
 
-        let ofSite = snapshot.siteProblems.errors.map(\.description)
-        if site == nil, !ofSite.isEmpty { site = Site(name: siteName, rollouts: [:], problems: []) }
-        site?.problems = ofSite
-    }
-}
-
-extension ProblemRegistry.Snapshot {
-    fileprivate var siteProblems: [Problem] {
-        let ofSite = bySource.filter { source, _ in
-            if case .site = source { true } else { false }
-        }
-        return ofSite.values.joined().mostSevereFirst
     }
 }
 

@@ -1,7 +1,5 @@
 import ContentAdmin
 import HTTPFront
-import HeadOfficeChart
-import Hosting
 import Logging
 import NodeCluster
 import NodeConfig
@@ -13,6 +11,7 @@ import StatusReport
 import Support
 import Synchronization
 import Warming
+import Workloads
 import ZoneCopies
 
 /// Collects the node's status from its components, and its problems from the registry.
@@ -23,14 +22,16 @@ final class NodeStatusSource: StatusSource {
     let store: StoreMonitor
     let certificates: CertificateMonitor
     private let coordinator: FetchCoordinator
-    private let health: HostedHealthMonitor
-    private let hostedSpace: HostedSpace
+    private let host: (any ContentHost)?
+    private let keeper: ImageKeeper
+    private let isClientNode: Bool
     private let upstreams: Mutex<ActiveUpstreams>
     private let cluster: ClusterRuntime?
     private let survey: SiteSurvey?
     /// Replaces the survey on a client node.
     private let siteNode: Mutex<SiteNodeContents>
-    private let fleet: FleetComponents
+    private let parts: [any NodePart]
+    private let site: (any SiteState)?
     private let registry: ProblemRegistry
     private let name: String?
     private let start = ContinuousClock.now
@@ -38,24 +39,24 @@ final class NodeStatusSource: StatusSource {
     private let warming = Mutex<ScheduledWarming?>(nil)
     private let plainClients = Mutex<PlainClients?>(nil)
 
-    init(
-        _ serving: ServingComponents, over persistent: PersistentComponents, health: HostedHealthMonitor,
-        fleet: FleetComponents
-    ) {
+    init(_ serving: ServingComponents, parts: [any NodePart]) {
+        let persistent = serving.persistent
         let output = persistent.output
         store = StoreMonitor(
-            persistent.store, hosted: persistent.hosting.content, metrics: persistent.metrics,
+            persistent.store, host: persistent.host, metrics: persistent.metrics,
             logger: output.logger("store"))
         certificates = CertificateMonitor(cluster: persistent.cluster, logger: output.logger("tls"))
         coordinator = persistent.coordinator
-        self.health = health
-        hostedSpace = persistent.hosting.space
+        host = persistent.host
+        keeper = persistent.keeper
+        isClientNode = serving.configuration.mode.isClientNode
         upstreams = Mutex(serving.upstreams)
         cluster = persistent.cluster
         survey = persistent.survey
         siteNode = Mutex(SiteNodeContents(serving.transport))
-        survey?.setHeldBlobs { [pins = fleet.pins] in try await ZoneComponents.heldBlobs(pins) }
-        self.fleet = fleet
+        survey?.setHeldBlobs { [pins = persistent.pins] in try await ZoneComponents.heldBlobs(pins) }
+        self.parts = parts
+        site = parts.lazy.compactMap(\.site).first
         registry = output.problems
         name = serving.configuration.node.shownName
         if let cluster {
@@ -110,7 +111,7 @@ final class NodeStatusSource: StatusSource {
 
     private func ownStatus() async -> NodeStatus {
         async let survival = cluster?.survival()
-        var status = await details(hosting: await health.report())
+        var status = await details(hosting: await host?.report() ?? HostedHealthMonitor.Report())
         status.survival = await survival
         return status
     }
@@ -129,7 +130,8 @@ final class NodeStatusSource: StatusSource {
         let derived = [ContainerdCheck.check(in: snapshot), MembershipWatcher.check(in: snapshot)]
         let checks = derived.compactMap(\.self)
         if !checks.isEmpty { status.checks = (status.checks ?? []) + checks }
-        status.setProblems(from: snapshot, siteName: fleet.service.site.name)
+        status.setProblems(from: snapshot)
+        site?.addProblems(from: snapshot, to: &status)
         return status
     }
 
@@ -138,17 +140,19 @@ final class NodeStatusSource: StatusSource {
             version: Version.text, uptimeSeconds: Int((ContinuousClock.now - start) / .seconds(1)))
         status.name = name
         status.store = await store.status() ?? NodeStatus.Store()
-        let others = await [store.guaranteeCheck(), hostedSpace.check(), HeadOfficeReport.check()]
-        let checks = upstreams.withLock { $0 }.checks() + others.compactMap(\.self)
+        var checks = upstreams.withLock { $0 }.checks()
+        if let guarantee = await store.guaranteeCheck() { checks.append(guarantee) }
         if !checks.isEmpty { status.checks = checks }
-        fleet.complete(&status)
+        status.keep = keeper.status.value
+        if isClientNode { status.isClientNode = true }
+        for part in parts { await part.addStatus(to: &status) }
         return status
     }
 
     private func details(hosting: HostedHealthMonitor.Report) async -> NodeStatus {
         var status = await overview()
         let upstreams = upstreams.withLock { $0 }
-        status.upstreams = upstreams.states(parentOutages: fleet.service.site.parentOutages, cluster: cluster)
+        status.upstreams = upstreams.states(parentOutages: site?.parentOutages ?? [:], cluster: cluster)
         if let cached = await store.cachedImages() {
             status.registries = upstreams.registryStates(cached: cached, hosting: hosting.registries)
         }

@@ -1,11 +1,10 @@
-import FleetPlan
 import NodeConfig
 import NodeEnvironment
 import Problems
 import Support
 
 /// Everything that a node keeps in memory when it restarts itself (docs/architecture.md, "Restarts").
-struct RestartState: Codable, Sendable {
+package struct RestartState: Codable, Sendable {
     /// The node's own settings for the next start.
     struct Configuration: Codable, Sendable {
         let texts: ConfigurationTexts
@@ -30,18 +29,54 @@ struct RestartState: Codable, Sendable {
 
     /// Nil reads the files.
     var configuration: Configuration?
-    var settings: SettingsPlan?
     /// Why a new cluster membership could not be saved.
     var joinFailure: String?
     var alarms: [ProblemRegistry.Alarm] = []
     var log: [String]?
     var pod: Pod?
+    /// The JSON from which the state was read, which also has the features' fields.
+    private var source: [UInt8]?
+    private var added: [any Encodable & Sendable] = []
+
+    private enum CodingKeys: CodingKey { case configuration, joinFailure, alarms, log, pod }
+
+    init(
+        configuration: Configuration? = nil, alarms: [ProblemRegistry.Alarm] = [], log: [String]? = nil,
+        pod: Pod? = nil
+    ) {
+        self.configuration = configuration
+        self.alarms = alarms
+        self.log = log
+        self.pod = pod
+    }
 
     /// Returns the state of a process that has restarted, and otherwise an empty one. Call it once.
-    static func take() throws -> RestartState { try ProcessRestart.takeState(Self.self) ?? RestartState() }
+    static func take() throws -> RestartState {
+        guard let source = ProcessRestart.takeState() else { return RestartState() }
+        var state = try JSONCoding.decode(RestartState.self, from: source)
+        state.source = source
+        return state
+    }
+
+    /// Returns a feature's fields, or nil unless the process has restarted itself.
+    package func fields<Fields: Decodable>(_: Fields.Type) throws -> Fields? {
+        try source.map { try JSONCoding.decode(Fields.self, from: $0) }
+    }
+
+    /// Keeps a feature's fields beside those of the cache.
+    package mutating func add(_ fields: some Encodable & Sendable) { added.append(fields) }
+
+    private struct Fields: Encodable {
+        let all: [any Encodable]
+
+        func encode(to encoder: any Encoder) throws {
+            for fields in all { try fields.encode(to: encoder) }
+        }
+    }
 
     /// Starts the program again with this state.
     func restart() throws -> Never {
-        try ProcessRestart.execute(passing: self, keeping: [pod?.lock].compactMap(\.self))
+        try ProcessRestart.execute(
+            passing: Fields(all: [self] + added), keeping: [pod?.lock].compactMap(\.self))
     }
 }

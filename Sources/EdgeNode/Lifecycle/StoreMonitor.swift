@@ -1,9 +1,7 @@
 import ChunkStore
-import Hosting
 import Logging
 import NodeConfig
 import Problems
-import Replication
 import StatusReport
 import Support
 import Synchronization
@@ -22,15 +20,15 @@ final class StoreMonitor: Sendable {
     private let state = Mutex(State())
     private let logger: Logger
 
-    init(_ store: ChunkStore, hosted: ReplicatedContent, metrics: Metrics, logger: Logger) {
+    init(_ store: ChunkStore, host: (any ContentHost)?, metrics: Metrics, logger: Logger) {
         self.store = store
         self.logger = logger
-        store.observe { [weak self, weak hosted] event in
+        store.observe { [weak self, weak host] event in
             switch event {
             case .evicted(_, let size): self?.countEviction(of: size)
             case .damaged(let digest, let reason, let names):
                 metrics.damaged.add()
-                self?.recordCorruption(of: digest, reason: reason, names: names, hosted: hosted)
+                self?.recordCorruption(of: digest, reason: reason, names: names, host: host)
             case .deduplicated: metrics.deduplicated.add()
             case .irreproducible(_, let reason): metrics.irreproducible.add(reason)
             case .alarm(let text): logger.critical("\(text)")
@@ -105,16 +103,16 @@ final class StoreMonitor: Sendable {
     }
 
     private func recordCorruption(
-        of digest: Digest, reason: String, names: [ReferenceName], hosted: ReplicatedContent?
+        of digest: Digest, reason: String, names: [ReferenceName], host: (any ContentHost)?
     ) {
         let ofCache = Problem(
             .cachedContentCorrupt, subject: "\(digest)", ["names": Self.owners(of: names), "reason": reason])
-        guard let hosted, hosted.isOriginal(digest, names: names) else {
+        guard let host, host.isOriginal(digest, names: names) else {
             return logger.problems.record(ofCache)
         }
         // Finding the affected tags reads the store, which an observer must not do.
         Task {
-            let events = await hosted.events(ofCorrupt: digest, reason: reason, names: names)
+            let events = await host.events(ofCorrupt: digest, reason: reason, names: names)
             // Without any, the hosted content has been deleted since.
             for event in events.isEmpty ? [ofCache] : events { logger.problems.record(event) }
         }

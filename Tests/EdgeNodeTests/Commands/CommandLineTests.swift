@@ -3,7 +3,7 @@ import Testing
 
 @testable import EdgeNode
 
-private let commandNames: [String] = CommandIndex.groups.flatMap { $0.commands }.map {
+private let commandNames: [String] = CommandIndex.groups.flatMap { $0.entries.map(\.command) }.map {
     $0.configuration.commandName ?? ""
 }
 

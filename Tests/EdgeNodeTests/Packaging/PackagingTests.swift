@@ -39,7 +39,7 @@ struct PackagingTests {
 
     @Test func manPageIsValidAndListsEveryCommand() async throws {
         let page = try text("edgenode.1").replacingOccurrences(of: "\\-", with: "-")
-        for command in CommandIndex.groups.flatMap({ $0.commands }) {
+        for command in CommandIndex.groups.flatMap({ $0.entries.map(\.command) }) {
             let name = try #require(command.configuration.commandName)
             let isThere = page.split(separator: "\n").contains { line in
                 line.hasPrefix(".B")

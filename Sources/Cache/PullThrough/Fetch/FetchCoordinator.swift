@@ -21,7 +21,7 @@ public final class FetchCoordinator: Sendable {
     /// The client for peers; nil on a standalone node.
     package let peers: (any PeerClient)?
     let deltas: (any LayerDeltas)?
-    let secondTier: (any SecondTier)?
+    private let tier = Mutex<(any SecondTier)?>(nil)
     package let meter: SourceMeter
     /// Sees each event of each download with its effects, in tests. It is called while the download is locked.
     package let observer = Mutex<(@Sendable (PullPlan.Event, [PullPlan.Effect]) -> Void)?>(nil)
@@ -56,7 +56,7 @@ public final class FetchCoordinator: Sendable {
     package init(
         store: ChunkStore, policy: TransferPolicy = TransferPolicy(), clock: StoreClock = .system,
         metrics: ContentMetrics, audit: any AuditLog = NoAuditLog(), peers: (any PeerClient)?,
-        deltas: (any LayerDeltas)? = nil, secondTier: (any SecondTier)? = nil,
+        deltas: (any LayerDeltas)? = nil,
         meter: SourceMeter = SourceMeter(), monotonicClock: any MonotonicClock = ContinuousClock(),
         logger: Logger
     ) {
@@ -66,13 +66,19 @@ public final class FetchCoordinator: Sendable {
         wrongAnswers = BadSourceCache(clock: monotonicClock)
         unstored = UnstoredContent(clock: monotonicClock)
         self.meter = meter
-        (self.peers, self.deltas, self.secondTier) = (peers, deltas, secondTier)
+        self.peers = peers
+        self.deltas = deltas
         self.store = store
         self.policy = policy
         self.clock = clock
         self.metrics = metrics
         self.audit = audit
         self.logger = logger
+    }
+
+    package var secondTier: (any SecondTier)? {
+        get { tier.withLock { $0 } }
+        set { tier.withLock { $0 = newValue } }
     }
 
     package var hasSecondTier: Bool { secondTier != nil }

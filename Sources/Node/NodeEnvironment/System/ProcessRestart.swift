@@ -41,10 +41,8 @@ package enum ProcessRestart {
     }
 
     /// Returns the state that was passed to `execute`, or nil if the process has not restarted. It is returned once.
-    package static func takeState<State: Decodable>(_: State.Type) throws -> State? {
-        try receivedState.withLock { $0.take() }.map {
-            try JSONCoding.decode(State.self, from: Array($0.utf8))
-        }
+    package static func takeState() -> [UInt8]? {
+        receivedState.withLock { $0.take() }.map { Array($0.utf8) }
     }
 
     /// Finds the usual reasons for which `execute` would fail, while the node can still go on serving.

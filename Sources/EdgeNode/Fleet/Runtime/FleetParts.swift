@@ -1,6 +1,7 @@
 import Bandwidth
 import ClientConfig
 import DeltaTransfer
+import FleetHeadOffice
 import FleetModel
 import FleetSite
 import FleetSiteJoin
@@ -15,18 +16,22 @@ import Workloads
 
 /// Gives the fleet the components that last for the node's whole run.
 struct FleetParts: FleetNode {
-    let key: NodeKey
-    let keeper: ImageKeeper
-    let pins: ManagedPins
-    let clients: ClientMonitor
     let persistent: PersistentComponents
+    let clients: ClientMonitor
+    let sites: InventoryStore
+    let settings: SettingsStore
+    let removals = RemovalWatcher()
+    let linkChannel = LinkChannel()
     let clock = FleetClock()
 
+    var key: NodeKey { persistent.nodeKey }
+    var keeper: ImageKeeper { persistent.keeper }
+    var pins: ManagedPins { persistent.pins }
+
     var cluster: (any FleetCluster)? { persistent.cluster }
-    var inventory: any InventorySource { persistent.sites }
+    var inventory: any InventorySource { sites }
     var deltas: DeltaService { persistent.deltas }
     var link: LinkBytes { persistent.bandwidth.link }
-    var linkChannel: LinkChannel { persistent.linkChannel }
     var clientListener: String? { persistent.clientAuthority.ownAddress }
     var clientProfileChanges: Watched<Int> { persistent.clientAuthority.changes }
 

@@ -15,6 +15,7 @@ import Upstream
 struct NodeLink: LinkHost {
     let parts: NodeComponents
     let reloader: ConfigurationReloader
+    let fleet: FleetParts
 
     private var persistent: PersistentComponents { parts.persistent }
 
@@ -24,7 +25,7 @@ struct NodeLink: LinkHost {
 
     func measureHealth() async -> NodeReport.Health {
         let report = NodeStatusReport(node: await parts.status.summary(), metrics: parts.metrics)
-        return FleetComponents.health(report, storeLimit: try? await persistent.store.sizeLimit())
+        return .measured(by: report, storeLimit: try? await persistent.store.sizeLimit())
     }
 
     // MARK: names
@@ -46,11 +47,11 @@ struct NodeLink: LinkHost {
 
     // MARK: profile
 
-    var isNotifiedOfRemoval: Bool { persistent.removals.isNotified }
+    var isNotifiedOfRemoval: Bool { fleet.removals.isNotified }
 
     func perform(_ operation: ProfileOperation) async throws -> ProfileResult {
         let download = ProfileDownload(
-            link: persistent.bandwidth.link, removals: persistent.removals, siteNodes: persistent.siteNodes)
+            link: persistent.bandwidth.link, removals: fleet.removals, siteNodes: persistent.siteNodes)
         switch operation {
         case .download:
             return try await download.run(for: parts.configuration, isOffered: true)
@@ -77,17 +78,17 @@ struct NodeLink: LinkHost {
     // MARK: settings
 
     var settings: (plan: SettingsPlan, written: SavedSettings) {
-        (persistent.settings.plan, persistent.settings.written)
+        (fleet.settings.plan, fleet.settings.written)
     }
 
-    func keep(_ plan: SettingsPlan) { persistent.settings.keep(plan) }
+    func keep(_ plan: SettingsPlan) { fleet.settings.keep(plan) }
 
-    func restart() { persistent.settings.requestRestart() }
+    func restart() { fleet.settings.requestRestart() }
 
     func perform(_ operation: SettingsOperation) async throws -> SettingsResult {
         switch operation {
         case .save(let saved):
-            try await StateFile.onThread { try persistent.settings.write(saved) }
+            try await StateFile.onThread { try fleet.settings.write(saved) }
             return .succeeded
         case .probe(let layers, let timeout):
             let candidate = parts.configuration.applying(profile: layers)

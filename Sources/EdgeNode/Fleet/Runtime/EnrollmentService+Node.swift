@@ -1,12 +1,12 @@
 import Access
 import FleetHeadOffice
-import FleetModel
 import Gossip
 import NodeConfig
 import NodeEnvironment
 
 extension EnrollmentService {
-    convenience init(_ configuration: NodeConfiguration, over persistent: PersistentComponents) {
+    convenience init(_ configuration: NodeConfiguration, over parts: FleetParts) {
+        let persistent = parts.persistent
         var office = HeadOffice {
             Address(
                 url: configuration.secureOrigin.map { "\($0)" },
@@ -31,6 +31,6 @@ extension EnrollmentService {
             }
             return "name hosted images without \(host), as in oci/site/tools"
         }
-        self.init(persistent.sites, office: office, logger: persistent.output.logger("fleet"))
+        self.init(parts.sites, office: office, logger: persistent.output.logger("fleet"))
     }
 }

@@ -5,9 +5,9 @@ import Support
 import Synchronization
 import Upstream
 
-/// The connections and threads of previous configurations. Responses and transfers that started with them
-/// continue, for hours on a slow link, so each is closed only when no other reference to it remains.
-final class RetiredComponents: Sendable {
+/// The connections and threads of the current configuration and of previous ones. Responses and transfers that started
+/// with those continue, for hours on a slow link, so each is closed only when no other reference to it remains.
+final class OpenClients: Sendable {
     private struct Retired {
         /// Retains `client`.
         var git: GitModules?
@@ -37,10 +37,14 @@ final class RetiredComponents: Sendable {
 
     private static let pause = Duration.seconds(2)
 
+    private let current: Mutex<ServingClients>
     private let previous = Mutex<[Retired]>([])
     private let (arrivals, arrived) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
-    func retire(_ clients: ServingClients) {
+    init(_ clients: ServingClients) { current = Mutex(clients) }
+
+    func replace(with next: ServingClients) {
+        let clients = current.withLock { exchange(&$0, with: next) }
         previous.withLock {
             $0.append(
                 Retired(
@@ -74,5 +78,6 @@ final class RetiredComponents: Sendable {
             return previous
         }
         for one in rest { await one.close() }
+        await current.withLock { $0 }.close()
     }
 }

@@ -1,0 +1,53 @@
+import DeltaTransfer
+import Gossip
+import Holds
+import Hosting
+import Logging
+import NodeCluster
+import NodeConfig
+import NodeHealth
+import PeerExchange
+import Problems
+import PullThrough
+import StatusReport
+import Support
+
+/// Content that has no upstream, as the cache sees it. Hosting provides it.
+package protocol ContentHost: AnyObject, Sendable {
+    var service: HostingService { get }  // SEAM(front) SEAM(admin)
+
+    /// Answers a peer's request about hosted content.
+    func answer(_ request: [UInt8], from peer: PeerName) async -> PeerReply
+
+    func hasModule(where matches: (String) -> Bool) -> Bool
+    /// Calls `observer` when the set of hosted modules may have changed.
+    func observeModules(_ observer: @escaping @Sendable () -> Void)
+
+    /// Protects the hosted names that a holder uses from deletion at any node.
+    func setUses(_ patterns: Set<String>, by owner: HoldOwner) async throws
+
+    /// Whether no upstream could provide this blob again.
+    func isOriginal(_ digest: Digest, names: [ReferenceName]) -> Bool
+    /// Describes what a corrupt original has cost. Empty if that content has been deleted since.
+    func events(ofCorrupt digest: Digest, reason: String, names: [ReferenceName]) async -> [Problem]
+
+    /// The checks that the status lists beside those of the upstreams.
+    var checks: [NodeStatus.Check] { get }
+    /// Returns the health of the content, and sets its problems.
+    func report() async -> HostedHealthMonitor.Report  // SEAM(status)
+}
+
+/// The open store in which a `ContentHost` keeps its content.
+package struct HostEnvironment: Sendable {
+    package let configuration: NodeConfiguration
+    package let coordinator: FetchCoordinator
+    package let audit: any AuditLog
+    /// Nil if the data directory has no key yet.
+    package let node: NodeID?
+    /// Nil in a command.
+    package var deltas: DeltaService?
+    /// Nil in a command, and outside a cluster.
+    package var cluster: ClusterRuntime?
+    /// Returns the logger with a label.
+    package let logger: @Sendable (String) -> Logger
+}

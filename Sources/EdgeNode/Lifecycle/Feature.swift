@@ -1,0 +1,57 @@
+import NodeConfig
+import NodeLogging
+import Synchronization
+
+/// A layer above the cache: hosting or the fleet (docs/architecture.md, "Layers").
+///
+/// The static members describe what the layer adds to the program. An instance lasts from one start of the node to its
+/// stop. A feature implements only what it needs.
+package protocol Feature: Sendable {
+    static var commands: [CommandEntry] { get }
+
+    /// Opens the content that the feature keeps in the store, for a node or for a command that runs without one.
+    static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)?
+
+    /// - Parameter state: what the process has kept if it has restarted itself.
+    init(resuming state: RestartState, output: LogOutput) throws
+
+    /// Changes the configuration with which the node starts. The store is not open yet. Blocks.
+    mutating func adjust(_ configuration: inout NodeConfiguration)
+
+    /// Returns the feature's share of the node, which is not listening yet.
+    func start(serving: ServingComponents, over persistent: PersistentComponents) async throws -> any NodePart
+
+    /// Undoes an adjustment that may have kept the node from starting. Returns whether another start may succeed.
+    func revert(afterFailedStart error: any Error) -> Bool
+
+    /// Adds what the feature needs after the process has restarted itself.
+    func save(to state: inout RestartState)
+}
+
+extension Feature {
+    package static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)? { nil }
+    package mutating func adjust(_ configuration: inout NodeConfiguration) {}
+    package func revert(afterFailedStart error: any Error) -> Bool { false }
+    package func save(to state: inout RestartState) {}
+}
+
+/// The features of this program.
+package enum Features {
+    private static let installed = Mutex<[any Feature.Type]>([])
+
+    /// From the lowest layer up.
+    package static var all: [any Feature.Type] { installed.withLock { $0 } }
+
+    /// Call it once, before anything reads a configuration or parses a command.
+    package static func install(_ features: [any Feature.Type]) {
+        installed.withLock { $0 = features }
+    }
+
+    /// Returns nil if no feature keeps content in the store.
+    static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)? {
+        for feature in all {
+            if let host = try await feature.openHost(store) { return host }
+        }
+        return nil
+    }
+}

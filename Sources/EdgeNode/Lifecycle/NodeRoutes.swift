@@ -1,0 +1,45 @@
+import ClientConfig
+import FleetHeadOffice
+import HTTPFront
+import OperatorAPI
+import PeerExchange
+import StatusUI
+
+/// What the parts of a node add to the routes of one configuration.
+package struct NodeRoutes {
+    package typealias Wrapper = ([Router.Route]) -> [Router.Route]
+
+    /// The routes for browsers and monitoring, which accept the cookie of a single sign-on as a login.
+    package var pages: [Router.Route] = []
+    package var operatorCalls: [OperatorHandler] = []
+    /// The remaining routes of the clients' listener.
+    package var others: [Router.Route] = []
+    /// The paths that check their own tokens. All others may be put behind a login.
+    package var publicPaths: Set<String> = []
+    /// The routes that only the cluster's members reach.
+    package var memberRoutes: [Router.Route] = []
+    /// The calls that only the node's own commands may make.
+    package var adminCalls: [OperatorHandler] = []
+
+    /// Wraps the routes for images and modules.
+    package var wrapContent: Wrapper = { $0 }
+    /// Wraps all routes, outside the check of the login.
+    package var wrapAll: Wrapper = { $0 }
+    /// Wraps the routes of the clients' listener, outside `wrapAll`.
+    package var wrapForClients: Wrapper = { $0 }
+    /// Wraps the responder for one member's requests.
+    package var wrapForMember: @Sendable (PeerIdentity, any Responder) -> any Responder = { $1 }
+
+    package var setupObserver: (any ClientSetupObserver)?
+    package var removalObserver: (any RemovalObserver)?
+    /// Is told how each pull in a tunnel has ended that the node could not serve.
+    package var fallbackObserver: @Sendable (Request, Response) -> Void = { _, _ in }
+
+    package var pageSources = PageSources()  // SEAM(status)
+    var fleet: FleetService?  // SEAM(status) SEAM(admin) SEAM(trust)
+
+    init(of parts: [any NodePart], for serving: ServingComponents) {
+        pageSources = PageSources(serving.configuration, serving.persistent)
+        for part in parts { part.addRoutes(to: &self, for: serving) }
+    }
+}
