@@ -117,15 +117,19 @@ let package = Package(
         .target(
             name: "Problems", dependencies: ["Support", .product(name: "Logging", package: "swift-log")],
             swiftSettings: settings),
+        .target(name: "StatusModel", dependencies: ["Support", "Problems"], swiftSettings: settings),
         .target(
             name: "FleetModel",
-            dependencies: ["Support", "Problems", "Bandwidth", "Certificates", "Gossip", "OCI"],
+            dependencies: [
+                "StatusModel", "Support", "Problems", "Bandwidth", "Certificates", "Gossip", "OCI",
+            ],
             swiftSettings: settings),
         // Only the format of sealed requests.
         .target(
             name: "FleetRelay", dependencies: ["Support", "Gossip", "PeerExchange"], swiftSettings: settings),
         .executableTarget(
-            name: "FuzzFleet", dependencies: ["FleetModel", "FleetRelay", "Gossip", "Support"],
+            name: "FuzzFleet",
+            dependencies: ["FleetModel", "FleetRelay", "Gossip", "StatusModel", "Support"],
             swiftSettings: settings),
         // Only the format of packs.
         .target(name: "FleetPack", dependencies: ["Support", "OCI"], swiftSettings: settings),

@@ -1,4 +1,5 @@
 import Gossip
+import StatusModel
 import Testing
 
 @testable import FleetModel

@@ -1,5 +1,6 @@
 import FleetModel
 import Gossip
+import StatusModel
 
 /// Parses the input as a diagnostic request, as its answer and as a line of the log.
 func checkDiagnostics(_ input: [UInt8], key: NodeKey) {

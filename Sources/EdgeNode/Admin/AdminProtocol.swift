@@ -10,6 +10,7 @@ import OperatorAPI
 import ProxyFront
 import Replication
 import Retention
+import StatusModel
 import Support
 
 /// The protocol between commands and a running node. A request is a POST with a JSON body. The response is

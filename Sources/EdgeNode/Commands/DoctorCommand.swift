@@ -1,8 +1,8 @@
 import ArgumentParser
-import FleetModel
 import Glibc
 import NodeConfig
 import NodeEnvironment
+import StatusModel
 import Support
 import Upstream
 

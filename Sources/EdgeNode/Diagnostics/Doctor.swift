@@ -1,5 +1,4 @@
 import FleetHeadOffice
-import FleetModel
 import FoundationEssentials
 import Glibc
 import Gossip
@@ -8,6 +7,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
+import StatusModel
 import StatusReport
 import Support
 

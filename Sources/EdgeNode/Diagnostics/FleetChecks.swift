@@ -1,5 +1,6 @@
 import FleetModel
 import NodeConfig
+import StatusModel
 import Support
 
 /// The findings of `edgenode doctor` about the sites that report to a head office.

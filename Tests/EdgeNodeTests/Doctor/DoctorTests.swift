@@ -6,6 +6,7 @@ import NodeCluster
 import NodeConfig
 import NodeHealth
 import PeerExchange
+import StatusModel
 import Testing
 import Upstream
 

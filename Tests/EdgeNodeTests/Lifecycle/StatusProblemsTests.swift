@@ -2,6 +2,7 @@ import FleetModel
 import Logging
 import ProblemTestSupport
 import Problems
+import StatusModel
 import StatusReport
 import Testing
 

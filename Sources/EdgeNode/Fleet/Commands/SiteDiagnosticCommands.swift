@@ -2,6 +2,7 @@ import ArgumentParser
 import FleetHeadOffice
 import FleetModel
 import NodeConfig
+import StatusModel
 import Support
 
 struct SiteDoctorCommand: AsyncParsableCommand {

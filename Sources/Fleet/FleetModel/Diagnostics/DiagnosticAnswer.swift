@@ -1,4 +1,5 @@
 import Gossip
+import StatusModel
 import Support
 
 /// A node's answer to a `DiagnosticRequest`. The node signs it, so that no other can answer in its place.

@@ -1,3 +1,5 @@
+import StatusModel
+
 /// The result of a `DiagnosticQuery`. The texts come from the site, so they must be escaped before they are shown.
 package struct SiteDiagnosis: Codable, Sendable, Equatable {
     package enum State: String, Codable, Sendable {

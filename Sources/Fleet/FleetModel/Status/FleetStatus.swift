@@ -1,4 +1,5 @@
 import Problems
+import StatusModel
 
 /// The sites and rollouts as the head office sees them: the JSON of `GET /api/v1/fleet`.
 package struct FleetStatus: Codable, Sendable, Equatable {

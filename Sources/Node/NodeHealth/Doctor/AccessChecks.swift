@@ -1,7 +1,7 @@
-import FleetModel
 import Glibc
 import NodeConfig
 import NodeEnvironment
+import StatusModel
 
 /// Checks who can use a head office.
 package enum AccessChecks {

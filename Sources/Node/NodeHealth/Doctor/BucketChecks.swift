@@ -1,12 +1,11 @@
 import BucketStore
-import FleetModel
 import Glibc
 import Logging
 import NodeConfig
 import NodeEnvironment
 import ObjectStorage
 import Problems
-import Replication
+import StatusModel
 
 /// Checks that the bucket can be listed, written and read with the node's settings, and that it keeps its objects.
 package enum BucketChecks {

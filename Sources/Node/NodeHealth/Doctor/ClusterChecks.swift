@@ -1,4 +1,3 @@
-import FleetModel
 import FoundationEssentials
 import Glibc
 import Gossip
@@ -9,6 +8,7 @@ import NodeConfig
 import NodeEnvironment
 import PeerExchange
 import Problems
+import StatusModel
 import Support
 import Upstream
 

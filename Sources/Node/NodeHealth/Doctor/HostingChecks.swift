@@ -1,6 +1,5 @@
-import FleetModel
 import NodeConfig
-import Replication
+import StatusModel
 import StatusReport
 
 /// Checks the health of hosted content and the settings that concern it.

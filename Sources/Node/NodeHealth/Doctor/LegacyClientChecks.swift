@@ -3,6 +3,7 @@ import Gossip
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import StatusModel
 import Support
 
 /// Finds the sites and clusters that still accept the client credentials of release 0.6.0.

@@ -1,5 +1,4 @@
 import Certificates
-import FleetModel
 import FoundationEssentials
 import Glibc
 import Gossip
@@ -10,6 +9,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import Problems
+import StatusModel
 import Support
 
 /// The checks of the machine: data directory, disk, key, clock and addresses. They need no running node.

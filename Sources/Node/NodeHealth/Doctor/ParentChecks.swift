@@ -1,6 +1,6 @@
-import FleetModel
 import FleetSiteJoin
 import NodeConfig
+import StatusModel
 import Upstream
 
 /// Checks separately whether a parent serves modules, checksums and images to this node.

@@ -4,6 +4,7 @@ import FleetSiteJoin
 import NodeConfig
 import NodeEnvironment
 import Problems
+import StatusModel
 import Support
 import Upstream
 

@@ -1,10 +1,10 @@
-import FleetModel
 import Logging
 import NIOPosix
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import OCIClient
+import StatusModel
 import StatusReport
 import Upstream
 

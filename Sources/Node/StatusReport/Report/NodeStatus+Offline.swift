@@ -1,5 +1,5 @@
-import FleetModel
 import Problems
+import StatusModel
 import Support
 
 extension NodeStatus {

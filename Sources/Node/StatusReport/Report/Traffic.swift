@@ -1,7 +1,7 @@
 import Bandwidth
-import FleetModel
 import HTTPFront
 import PullThrough
+import StatusModel
 
 /// The traffic served since startup and its sources, derived from the metrics.
 public struct Traffic: Sendable, Codable, Equatable {

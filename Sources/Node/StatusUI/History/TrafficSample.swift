@@ -1,4 +1,4 @@
-import FleetModel
+import StatusModel
 import StatusReport
 
 /// A node's traffic during an interval, and the size of its store at the end of the interval.

@@ -1,4 +1,5 @@
 import FleetModel
+import StatusModel
 import Support
 
 /// The summaries at the top of the fleet's pages.

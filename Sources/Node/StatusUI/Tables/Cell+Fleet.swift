@@ -1,4 +1,5 @@
 import FleetModel
+import StatusModel
 
 extension Table.Tone {
     init(_ state: FleetStatus.State) {

@@ -1,4 +1,5 @@
 import FleetModel
+import StatusModel
 
 /// The tables of sites and their nodes.
 extension Table {

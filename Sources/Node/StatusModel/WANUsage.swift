@@ -6,13 +6,13 @@ package struct WANUsage: Sendable, Equatable {
     /// The bytes on the link, in both directions.
     package let linkBytes: Int64
     /// The content bytes served to clients and to members of other zones.
-    package private(set) var servedBytes: Int64
+    package var servedBytes: Int64
     /// The bytes on the link without the content served to members of other zones.
     package let spentBytes: Int64
     /// Whether a node has reported only the content that it received, as release 0.4.0 does.
-    package private(set) var isPartial = false
+    package var isPartial = false
     /// The longest period that a node's counters cover, if all nodes have reported theirs.
-    package private(set) var seconds: Int?
+    package var seconds: Int?
 
     package init(linkBytes: Int64, toClients: Int64, toOtherZones: Int64 = 0) {
         // A reply counts as content before it is written, and also if its connection then fails.
@@ -20,24 +20,6 @@ package struct WANUsage: Sendable, Equatable {
         self.linkBytes = linkBytes
         servedBytes = toClients + sent
         spentBytes = linkBytes - sent
-    }
-
-    /// Adds up the reports of a site's nodes. Returns nil if none has figures.
-    package init?(_ nodes: [NodeReport.Health]) {
-        let counts = nodes.compactMap { $0.linkBytes ?? $0.wanBytes }
-        guard !counts.isEmpty else { return nil }
-        self.init(
-            linkBytes: counts.reduce(0, +), toClients: nodes.compactMap(\.servedBytes).reduce(0, +),
-            toOtherZones: nodes.compactMap(\.bytesToOtherZones).reduce(0, +))
-        isPartial = nodes.contains { $0.linkBytes == nil }
-        let uptimes = nodes.compactMap(\.uptimeSeconds)
-        seconds = uptimes.count == nodes.count ? uptimes.max() : nil
-    }
-
-    /// Adds up the reports of several sites. Content that one sends to another counts once, at its receiver.
-    package init?(ofFleet nodes: [NodeReport.Health]) {
-        self.init(nodes)
-        servedBytes = nodes.compactMap(\.servedBytes).reduce(0, +)
     }
 
     /// It is 0 if more was spent than served, and nil if part of the traffic is unknown.
