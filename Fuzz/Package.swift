@@ -119,9 +119,11 @@ let package = Package(
             swiftSettings: settings),
         .target(name: "StatusModel", dependencies: ["Support", "Problems"], swiftSettings: settings),
         .target(
+            name: "NodeTrust", dependencies: ["Support", "Certificates", "Gossip"], swiftSettings: settings),
+        .target(
             name: "FleetModel",
             dependencies: [
-                "StatusModel", "Support", "Problems", "Bandwidth", "Certificates", "Gossip", "OCI",
+                "StatusModel", "Support", "Problems", "Bandwidth", "Certificates", "Gossip", "NodeTrust", "OCI",
             ],
             swiftSettings: settings),
         // Only the format of sealed requests.
@@ -129,7 +131,7 @@ let package = Package(
             name: "FleetRelay", dependencies: ["Support", "Gossip", "PeerExchange"], swiftSettings: settings),
         .executableTarget(
             name: "FuzzFleet",
-            dependencies: ["FleetModel", "FleetRelay", "Gossip", "StatusModel", "Support"],
+            dependencies: ["FleetModel", "FleetRelay", "Gossip", "NodeTrust", "StatusModel", "Support"],
             swiftSettings: settings),
         // Only the format of packs.
         .target(name: "FleetPack", dependencies: ["Support", "OCI"], swiftSettings: settings),
@@ -140,7 +142,8 @@ let package = Package(
             name: "NodeConfig", dependencies: ["Support", "CTOMLParser"],
             sources: ["ConfigurationIssue.swift", "TOMLDocument.swift"], swiftSettings: settings),
         .executableTarget(
-            name: "FuzzRequest", dependencies: ["FleetModel", "Gossip", "NodeConfig", "Support"],
+            name: "FuzzRequest",
+            dependencies: ["FleetModel", "Gossip", "NodeConfig", "NodeTrust", "Support"],
             swiftSettings: settings),
         // Tokens and their keys, signatures and trusted roots, and the vulnerability database.
         .target(name: "Certificates", dependencies: ["Support", "CCipher"], swiftSettings: settings),

@@ -6,6 +6,7 @@ import HTTPFront
 import Logging
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 import Testing
 

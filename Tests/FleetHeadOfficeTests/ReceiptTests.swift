@@ -1,4 +1,5 @@
 import Gossip
+import NodeTrust
 import Support
 import Testing
 

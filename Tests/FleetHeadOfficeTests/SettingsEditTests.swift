@@ -1,4 +1,5 @@
 import FleetModel
+import NodeTrust
 import Support
 import Testing
 

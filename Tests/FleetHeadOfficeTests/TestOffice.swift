@@ -1,5 +1,6 @@
 import FleetModel
 import Gossip
+import NodeTrust
 import Support
 import Testing
 

@@ -1,6 +1,7 @@
 import FleetModel
 import FoundationEssentials
 import Gossip
+import NodeTrust
 import Support
 import Testing
 

@@ -1,4 +1,5 @@
 import Gossip
+import NodeTrust
 import Testing
 
 @testable import FleetModel

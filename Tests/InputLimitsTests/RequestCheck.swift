@@ -1,6 +1,7 @@
 import FleetModel
 import Gossip
 import NodeConfig
+import NodeTrust
 import Support
 
 /// What must hold for any input to the parsers of TOML and of JSON requests. The fuzzer `FuzzRequest` shares this file.

@@ -1,5 +1,6 @@
 import FleetModel
 import Gossip
+import NodeTrust
 import Support
 
 /// Parses the input as the body of a site token, as a join request and as an inventory.

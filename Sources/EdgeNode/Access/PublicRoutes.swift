@@ -1,8 +1,8 @@
 import Access
 import ClientConfig
-import FleetModel
 import HTTPFront
 import Identity
+import NodeTrust
 import RegistryCore
 
 /// The routes that need no login from any address (docs/access.md#require-credentials-for-everything).

@@ -1,5 +1,6 @@
 import ClientAdmission
 import FleetModel
+import NodeTrust
 import OperatorAPI
 import Support
 

@@ -1,10 +1,10 @@
 import ArgumentParser
 import Certificates
 import ClientConfig
-import FleetModel
 import FoundationEssentials
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 import Upstream
 

@@ -1,4 +1,3 @@
-import FleetModel
 import FleetSiteJoin
 import FoundationEssentials
 import MachineClients
@@ -6,6 +5,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
+import NodeTrust
 import Routing
 import Support
 

@@ -1,9 +1,9 @@
 import ArgumentParser
-import FleetModel
 import Glibc
 import MachineClients
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import ProxyFront
 import Support
 

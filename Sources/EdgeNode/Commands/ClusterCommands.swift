@@ -1,10 +1,10 @@
 import ArgumentParser
-import FleetModel
 import Glibc
 import Gossip
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 
 struct ClusterCommand: AsyncParsableCommand {

@@ -1,10 +1,10 @@
 import ArgumentParser
 import CCrashReport
 import CVersion
-import FleetModel
 import Glibc
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 
 /// The root command of the edgenode program.

@@ -1,7 +1,7 @@
 import ArgumentParser
-import FleetModel
 import HeadOfficeSetup
 import NodeCluster
+import NodeTrust
 import Support
 
 struct JoinCommand: AsyncParsableCommand {

@@ -1,8 +1,8 @@
 import ArgumentParser
 import ContainerdConfig
-import FleetModel
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 import Workloads
 

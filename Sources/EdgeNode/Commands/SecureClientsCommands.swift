@@ -1,7 +1,7 @@
 import ArgumentParser
 import FleetHeadOffice
-import FleetModel
 import NodeCluster
+import NodeTrust
 import Support
 
 private let explanation = """

@@ -1,7 +1,7 @@
-import FleetModel
 import Glibc
 import HeadOfficeSetup
 import NodeCluster
+import NodeTrust
 import Support
 
 /// Takes a pasted token from a command's arguments or from standard input.

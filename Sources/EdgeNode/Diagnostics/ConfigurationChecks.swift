@@ -3,6 +3,7 @@ import HTTPFront
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Problems
 import StatusModel
 import Support

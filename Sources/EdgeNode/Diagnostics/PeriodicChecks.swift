@@ -1,4 +1,3 @@
-import FleetModel
 import FoundationEssentials
 import Logging
 import NodeCluster

@@ -1,6 +1,6 @@
-import FleetModel
 import HTTPFront
 import NIOCore
+import NodeTrust
 import PullThrough
 import Support
 

@@ -1,6 +1,7 @@
 import FleetModel
 import Glibc
 import Gossip
+import NodeTrust
 import Support
 
 /// The work for which a member needs its peers: their vouchers and addresses, and their client nodes.

@@ -1,10 +1,10 @@
 import Access
 import ClientConfig
-import FleetModel
 import Glibc
 import Gossip
 import HTTPFront
 import NodeConfig
+import NodeTrust
 import Support
 
 extension ClientNodeAuthority {

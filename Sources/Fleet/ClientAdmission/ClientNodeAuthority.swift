@@ -6,6 +6,7 @@ import HTTPFront
 import Logging
 import NodeCluster
 import NodeConfig
+import NodeTrust
 import Support
 import Synchronization
 

@@ -1,6 +1,6 @@
-import FleetModel
 import FoundationEssentials
 import HTTPFront
+import NodeTrust
 
 /// A member's refusal of a client node's request, with a message that names the remedy.
 package struct ClientRequestFailure: Error, Sendable, CustomStringConvertible {

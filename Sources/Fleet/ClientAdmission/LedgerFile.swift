@@ -1,6 +1,6 @@
-import FleetModel
 import Logging
 import NodeCluster
+import NodeTrust
 import Support
 
 /// The file with this node's `MemberLedger`. A lost ledger is learned again from the peers.

@@ -1,5 +1,5 @@
-import FleetModel
 import Gossip
+import NodeTrust
 
 /// Additions to this node's `MemberLedger` from a trusted source.
 struct LedgerNews: Sendable {

@@ -1,7 +1,7 @@
-import FleetModel
 import Gossip
 import NodeCluster
 import NodeConfig
+import NodeTrust
 import Support
 
 /// Whether this node can serve client nodes, and with which keys and fellow members.

@@ -1,6 +1,7 @@
 import FleetModel
 import Gossip
 import HTTPFront
+import NodeTrust
 import PeerExchange
 import Support
 

@@ -1,5 +1,5 @@
-import FleetModel
 import HTTPFront
+import NodeTrust
 
 /// The certificates that a member presents to client nodes.
 struct ServerIdentities: Sendable {

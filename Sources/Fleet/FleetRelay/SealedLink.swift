@@ -1,6 +1,7 @@
 import FleetModel
 import Gossip
 import NIOCore
+import NodeTrust
 import Support
 import Upstream
 

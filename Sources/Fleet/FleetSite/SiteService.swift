@@ -2,6 +2,7 @@ import FleetModel
 import FleetPlan
 import Gossip
 import Logging
+import NodeTrust
 import Prefetch
 import Problems
 import Support

@@ -5,6 +5,7 @@ import Gossip
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 import Upstream
 
@@ -38,7 +39,7 @@ package struct ClientEnroller: Sendable {
     private let token: ClientToken
     private let options: Options
     private let name: String
-    private let machine: ReportOrigin.Machine?
+    private let machine: MachineIdentity?
     private let id: String
 
     private var data: DataDirectory { DataDirectory(configuration.node.dataDirectory) }
@@ -263,7 +264,7 @@ package struct ClientEnroller: Sendable {
 
 extension ClientEnrollment {
     /// If either machine is unknown, another name counts as a clone, because a new key never locks out the original.
-    fileprivate func isFromAnotherMachine(than current: ReportOrigin.Machine?, name: String) -> Bool {
+    fileprivate func isFromAnotherMachine(than current: MachineIdentity?, name: String) -> Bool {
         if let machine, let current { return !machine.matches(current) }
         return self.name != name
     }

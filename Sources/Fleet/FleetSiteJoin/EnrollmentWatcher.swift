@@ -3,6 +3,7 @@ import Gossip
 import Logging
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Problems
 import Support
 

@@ -6,6 +6,7 @@ import Gossip
 import NIOCore
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Problems
 import Support
 import Upstream

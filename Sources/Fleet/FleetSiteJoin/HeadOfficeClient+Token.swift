@@ -2,6 +2,7 @@ import Certificates
 import FleetModel
 import Glibc
 import NodeConfig
+import NodeTrust
 import Support
 import Upstream
 

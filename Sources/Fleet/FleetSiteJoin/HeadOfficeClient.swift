@@ -11,6 +11,7 @@ import NIOPosix
 import NIOSSL
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 import Upstream
 

@@ -3,6 +3,7 @@ import FleetModel
 import NIOCore
 import NIOPosix
 import NIOSSL
+import NodeTrust
 import Problems
 import Support
 

@@ -3,6 +3,7 @@ import FleetPlan
 import Logging
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 
 /// Keeps the `SettingsPlan` and its file, and chooses the settings with which the node starts.

@@ -1,6 +1,7 @@
 import FleetModel
 import Gossip
 import NodeConfig
+import NodeTrust
 
 /// Finds the nodes of a client node's site on the LAN (Sources/Node/client-nodes.md, "Finding the site's nodes").
 enum SiteDiscovery {

@@ -7,6 +7,7 @@ import Gossip
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 import Upstream
 
@@ -44,7 +45,7 @@ package struct SiteEnroller: Sendable {
     private let options: Options
     private let base: UpstreamURL
     private let name: String
-    private let machine: ReportOrigin.Machine?
+    private let machine: MachineIdentity?
     private let id: String
 
     private var data: DataDirectory { DataDirectory(configuration.node.dataDirectory) }
@@ -237,7 +238,7 @@ package struct SiteEnroller: Sendable {
 extension SiteEnrollment {
     /// If either machine is unknown, another node name counts as a clone, because a new key never locks out the original.
     /// - Parameter joinID: identifies the token, the name and the machine ID of the current attempt.
-    func isFromAnotherMachine(than current: ReportOrigin.Machine?, name: String, joinID: String) -> Bool {
+    func isFromAnotherMachine(than current: MachineIdentity?, name: String, joinID: String) -> Bool {
         if let machine, let current { return !machine.matches(current) }
         return id != joinID && profile.site.nodes.contains { $0.key == key && $0.name != name }
     }

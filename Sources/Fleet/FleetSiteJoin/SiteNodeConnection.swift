@@ -4,6 +4,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import NodeConfig
+import NodeTrust
 import OCI
 import Support
 import Synchronization

@@ -1,5 +1,6 @@
 import FleetModel
 import NodeConfig
+import NodeTrust
 
 /// Decides from the answers of a site's nodes which of them a client node uses. It does no I/O.
 package struct SiteNodeSelection: Sendable {

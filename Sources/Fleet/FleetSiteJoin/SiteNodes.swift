@@ -1,6 +1,7 @@
 import Bandwidth
 import FleetModel
 import NodeConfig
+import NodeTrust
 import Support
 import Synchronization
 import Upstream

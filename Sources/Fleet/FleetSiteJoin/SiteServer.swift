@@ -1,6 +1,7 @@
 import FleetModel
 import HTTPFront
 import NIOCore
+import NodeTrust
 import Upstream
 
 /// A server that a client node has identified as a node of its site (Sources/Node/client-nodes.md, "Trust"). Only a

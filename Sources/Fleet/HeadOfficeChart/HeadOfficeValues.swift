@@ -1,5 +1,6 @@
 import FleetHeadOffice
 import FleetModel
+import NodeTrust
 import Support
 
 /// The chart's values that a head office applies without a restart.

@@ -1,6 +1,7 @@
 import FleetHeadOffice
 import FleetModel
 import NodeEnvironment
+import NodeTrust
 import Support
 
 /// Applies the sites in the chart's values to the site list. It never removes a site. Its methods block.

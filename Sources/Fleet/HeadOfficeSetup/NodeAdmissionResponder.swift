@@ -8,6 +8,7 @@ import NIOCore
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Problems
 import PullThrough
 import Support

@@ -2,6 +2,7 @@ import FleetHeadOffice
 import FleetModel
 import Glibc
 import NodeEnvironment
+import NodeTrust
 import Support
 
 /// The tokens for further head office nodes, in `head-office.json` (Sources/Fleet/state-formats.md).

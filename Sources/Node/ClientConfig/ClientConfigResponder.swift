@@ -1,8 +1,8 @@
 import Access
-import FleetModel
 import FoundationEssentials
 import HTTPFront
 import NodeConfig
+import NodeTrust
 import Support
 
 /// Serves client settings as shell scripts: `/client-config/<client>` for one client, and `/client-config`

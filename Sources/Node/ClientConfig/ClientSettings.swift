@@ -1,6 +1,6 @@
-import FleetModel
 import FoundationEssentials
 import NodeConfig
+import NodeTrust
 import ProxyFront
 import Support
 import Upstream

@@ -1,9 +1,9 @@
 import Access
 import AutoTLS
-import FleetModel
 import GoModule
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import OCI
 import Routing
 import Support

@@ -1,4 +1,4 @@
-import FleetModel
+import NodeTrust
 import OCI
 import Support
 

@@ -1,5 +1,5 @@
 import Certificates
-import FleetModel
+import NodeTrust
 import OCI
 import Support
 import Upstream

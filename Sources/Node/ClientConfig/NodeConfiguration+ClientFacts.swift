@@ -1,10 +1,10 @@
 import AutoTLS
-import FleetModel
 import FoundationEssentials
 import Logging
 import NIOPosix
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import OCI
 import Routing
 import Support

@@ -1,6 +1,6 @@
 import Access
-import FleetModel
 import HTTPFront
+import NodeTrust
 import OCI
 import RegistryCore
 import Support

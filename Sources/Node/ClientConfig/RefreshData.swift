@@ -1,6 +1,6 @@
 import Certificates
-import FleetModel
 import NodeConfig
+import NodeTrust
 import OCI
 import Support
 

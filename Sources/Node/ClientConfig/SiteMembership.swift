@@ -1,5 +1,5 @@
-import FleetModel
 import NodeConfig
+import NodeTrust
 
 /// The part of the refresh data from which clients learn which nodes were removed.
 struct SiteMembership: Sendable {

@@ -1,6 +1,6 @@
 import Access
 import FeatureSettings
-import FleetModel
+import NodeTrust
 import OCI
 import Support
 import Upstream

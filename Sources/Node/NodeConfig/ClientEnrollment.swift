@@ -1,5 +1,5 @@
-import FleetModel
 import Glibc
+import NodeTrust
 import Problems
 import Support
 
@@ -45,7 +45,7 @@ package struct ClientEnrollment: Codable, Sendable, Equatable {
     /// Where to look for the site's nodes, as `host:port`, in the order of preference.
     package var addresses: [String]
     /// The machine that has joined, which tells a clone from the original. Nil if it has no permanent ID.
-    package var machine: ReportOrigin.Machine?
+    package var machine: MachineIdentity?
     /// The proxy for upstreams. The site's nodes are never reached through it.
     package var proxy: SavedProxy?
 

@@ -1,4 +1,4 @@
-import FleetModel
+import NodeTrust
 import Problems
 import Upstream
 

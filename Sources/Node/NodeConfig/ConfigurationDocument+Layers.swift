@@ -1,4 +1,4 @@
-import FleetModel
+import NodeTrust
 
 /// Puts distributed settings under the node's own.
 extension ConfigurationDocument {

@@ -1,5 +1,5 @@
 import Bandwidth
-import FleetModel
+import NodeTrust
 
 /// A node's own settings as they were read. Distributed settings are applied to them without reading the files again,
 /// which someone may be editing.

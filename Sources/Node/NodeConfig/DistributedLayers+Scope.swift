@@ -1,4 +1,4 @@
-import FleetModel
+import NodeTrust
 
 /// The distributed settings that a node leaves out because of their `SettingScope`. They are not errors, because a head
 /// office cannot know the node's own settings, and one of an earlier release has accepted more keys.

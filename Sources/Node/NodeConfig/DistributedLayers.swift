@@ -1,4 +1,4 @@
-import FleetModel
+import NodeTrust
 
 /// The settings that a node has from the head office. They lie under its own files and environment.
 package struct DistributedLayers: Sendable, Equatable {

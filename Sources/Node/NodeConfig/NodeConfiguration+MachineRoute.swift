@@ -1,5 +1,5 @@
-import FleetModel
 import Glibc
+import NodeTrust
 import OCI
 import Routing
 import Upstream

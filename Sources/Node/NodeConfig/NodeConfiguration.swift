@@ -1,6 +1,6 @@
 import FeatureSettings
-import FleetModel
 import HTTPFront
+import NodeTrust
 import ObjectStorage
 import Problems
 import Routing

@@ -1,5 +1,5 @@
 import Bandwidth
-import FleetModel
+import NodeTrust
 
 /// The policy rules and bandwidth limits of `rollout create --settings`. Whoever may create a rollout can set them, so
 /// they are fewer than the keys that a site's profile may have.

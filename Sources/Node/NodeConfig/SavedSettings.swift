@@ -1,4 +1,4 @@
-import FleetModel
+import NodeTrust
 import Support
 
 /// What a node remembers about its distributed settings (Sources/Fleet/wire-formats.md).

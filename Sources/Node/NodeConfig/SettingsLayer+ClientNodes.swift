@@ -1,4 +1,4 @@
-import FleetModel
+import NodeTrust
 
 extension SettingsLayer {
     /// The distributed keys that suit any machine. The others size, fill or restrict the store and the traffic of the

@@ -1,5 +1,5 @@
-import FleetModel
 import Glibc
+import NodeTrust
 import Problems
 import Support
 
@@ -43,7 +43,7 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
     package var additionalCertificate: SiteCertificate?
     /// The machine that has joined, which tells a clone from the original. Nil if it has no permanent ID, or if it
     /// joined with release 0.4.0.
-    package var machine: ReportOrigin.Machine?
+    package var machine: MachineIdentity?
     package var proxy: SavedProxy?
 
     package init(id: String, key: String, login: String, profile: SiteProfile) {

@@ -1,5 +1,5 @@
 import Access
-import FleetModel
+import NodeTrust
 import Problems
 import Upstream
 

@@ -1,6 +1,7 @@
 import FleetModel
 import Foundation
 import NodeConfig
+import NodeTrust
 import Support
 import Testing
 

@@ -8,6 +8,7 @@ import HeadOfficeSetup
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 import Upstream
 

@@ -6,6 +6,7 @@ import HeadOfficeSetup
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 
 /// `edgenode join` with a token of `edgenode setup --add-node`: makes this machine a further head office node.

@@ -4,6 +4,7 @@ import FleetModel
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Support
 
 extension SiteScope.Mode: ExpressibleByArgument {}

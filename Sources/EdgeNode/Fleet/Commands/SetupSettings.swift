@@ -1,5 +1,6 @@
 import Access
 import FleetModel
+import NodeTrust
 import Support
 import Upstream
 

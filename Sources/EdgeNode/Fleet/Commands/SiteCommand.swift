@@ -4,6 +4,7 @@ import FleetModel
 import FoundationEssentials
 import HeadOfficeSetup
 import NodeConfig
+import NodeTrust
 import Support
 
 struct SiteCommand: AsyncParsableCommand {

@@ -6,6 +6,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
+import NodeTrust
 import Routing
 import Support
 import Upstream

@@ -7,6 +7,7 @@ import HeadOfficeSetup
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
+import NodeTrust
 import PullThrough
 
 /// The fleet: head offices, enrolled sites and rollouts.

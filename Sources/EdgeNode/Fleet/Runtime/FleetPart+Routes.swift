@@ -4,6 +4,7 @@ import FleetModel
 import FleetSite
 import HTTPFront
 import HeadOfficeSetup
+import NodeTrust
 import OperatorAPI
 import SiteClients
 

@@ -8,6 +8,7 @@ import FleetSiteJoin
 import Gossip
 import HTTPFront
 import NodeCluster
+import NodeTrust
 import Prefetch
 import PullThrough
 import SiteClients

@@ -6,6 +6,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
+import NodeTrust
 import Problems
 import StatusReport
 import Support

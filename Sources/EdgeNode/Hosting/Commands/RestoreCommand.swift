@@ -1,7 +1,6 @@
 import ArgumentParser
 import Backup
 import FleetHeadOffice
-import FleetModel
 import FoundationEssentials
 import Glibc
 import Hosting

@@ -3,6 +3,7 @@ import FleetModel
 import Glibc
 import Gossip
 import Logging
+import NodeTrust
 import Support
 import Synchronization
 

@@ -1,5 +1,6 @@
 import FleetModel
 import Gossip
+import NodeTrust
 import Support
 
 /// Checks an operator's change against the inventory, and computes the records to save.

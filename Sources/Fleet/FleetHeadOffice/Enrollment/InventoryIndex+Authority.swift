@@ -1,4 +1,5 @@
 import FleetModel
+import NodeTrust
 
 /// Decides which CA a site has, and which addresses its nodes' certificates have (docs/sites.md).
 extension InventoryIndex {

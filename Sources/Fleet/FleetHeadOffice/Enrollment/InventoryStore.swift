@@ -3,6 +3,7 @@ import FleetModel
 import FleetSite
 import Glibc
 import Logging
+import NodeTrust
 import Problems
 import Support
 import Synchronization

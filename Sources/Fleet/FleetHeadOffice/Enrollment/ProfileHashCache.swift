@@ -1,4 +1,5 @@
 import FleetModel
+import NodeTrust
 import Synchronization
 
 /// The hash of each site's profile. Any change of the inventory has the profiles of all connected nodes checked, and

@@ -1,5 +1,6 @@
 import FleetModel
 import HTTPFront
+import NodeTrust
 import OperatorAPI
 import Support
 

@@ -1,5 +1,6 @@
 import Certificates
 import FleetModel
+import NodeTrust
 import Support
 import Upstream
 

@@ -1,6 +1,7 @@
 import Certificates
 import FleetModel
 import Gossip
+import NodeTrust
 import Support
 
 /// Issues the certificates of a site whose CA key stays at the head office (docs/sites.md).

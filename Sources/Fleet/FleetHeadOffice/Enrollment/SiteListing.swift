@@ -1,4 +1,5 @@
 import FleetModel
+import NodeTrust
 import Support
 
 /// The response of `/api/v1/sites`: the inventory, or the part that a change affected. Times are seconds since 1970.

@@ -2,6 +2,7 @@ import Access
 import FleetModel
 import HTTPFront
 import NIOCore
+import NodeTrust
 import PullThrough
 import Support
 import Upstream

@@ -3,6 +3,7 @@ import FleetModel
 import FleetPlan
 import FleetSite
 import GoModule
+import NodeTrust
 import OCI
 import Support
 import Synchronization

@@ -4,6 +4,7 @@ import FleetRelay
 import FleetSite
 import Gossip
 import Logging
+import NodeTrust
 import Prefetch
 import Problems
 import Support

@@ -3,6 +3,7 @@ import FleetModel
 import FleetSite
 import Gossip
 import HTTPFront
+import NodeTrust
 import Support
 
 /// Lists the nodes that report with an unknown site login. It precedes the checks that refuse their requests.

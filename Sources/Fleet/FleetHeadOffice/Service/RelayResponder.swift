@@ -5,6 +5,7 @@ import FleetSite
 import Gossip
 import HTTPFront
 import NIOCore
+import NodeTrust
 import Support
 import Synchronization
 

@@ -8,6 +8,7 @@ import Gossip
 import HTTPFront
 import Logging
 import NodeConfig
+import NodeTrust
 import OCI
 import Support
 import Upstream

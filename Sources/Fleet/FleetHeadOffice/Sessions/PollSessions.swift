@@ -1,6 +1,7 @@
 import FleetModel
 import FleetSite
 import Gossip
+import NodeTrust
 import Support
 import Synchronization
 

@@ -1,5 +1,6 @@
 import FleetModel
 import NodeConfig
+import NodeTrust
 import Support
 
 /// The body of `POST /api/v1/sites/settings`: an operator's change to the settings of one scope

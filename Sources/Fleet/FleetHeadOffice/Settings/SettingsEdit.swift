@@ -1,5 +1,6 @@
 import FleetModel
 import NodeConfig
+import NodeTrust
 import Support
 
 /// Checks a change of settings against the other scopes of every site that it affects, and computes the records to save.

@@ -1,4 +1,5 @@
 import FleetModel
+import NodeTrust
 
 /// The sites that a group of settings is for (docs/sites.md).
 enum SettingsScope: Equatable, Sendable {

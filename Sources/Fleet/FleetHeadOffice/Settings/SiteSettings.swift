@@ -1,5 +1,6 @@
 import FleetModel
 import NodeConfig
+import NodeTrust
 
 /// The settings of one site: where each value comes from, and what the site's nodes have done with them.
 package struct SiteSettings: Codable, Sendable {

@@ -1,3 +1,5 @@
+import NodeTrust
+
 /// A record whose changeable properties merge as independent fields (Sources/Fleet/state-formats.md).
 /// The record itself holds the merged values, for lookups and for release 0.4.0.
 protocol FieldRecord: Codable, Sendable, Equatable {

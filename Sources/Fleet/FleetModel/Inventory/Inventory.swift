@@ -1,3 +1,4 @@
+import NodeTrust
 import Support
 
 /// The replicated records of the site inventory, or a change to them (Sources/Fleet/state-formats.md).
@@ -35,7 +36,8 @@ package struct Inventory: Codable, Sendable, Equatable {
             guard let other else { return true }
             if removed != other.removed { return removed }
             if version != other.version { return version > other.version }
-            return value != other.value && json(other.value).lexicographicallyPrecedes(json(value))
+            return value != other.value
+                && JSONCoding.canonical(other.value).lexicographicallyPrecedes(JSONCoding.canonical(value))
         }
     }
 
@@ -183,7 +185,7 @@ package struct Inventory: Codable, Sendable, Equatable {
     }
 
     /// One line of JSON. Equal inventories have equal bytes.
-    package var encoded: [UInt8] { Self.json(self) + [UInt8(ascii: "\n")] }
+    package var encoded: [UInt8] { JSONCoding.canonical(self) + [UInt8(ascii: "\n")] }
 
     package var count: Int { Self.tables.reduce(0) { $0 + $1.count(in: self) } }
     package var isEmpty: Bool { count == 0 }
@@ -211,11 +213,5 @@ package struct Inventory: Codable, Sendable, Equatable {
         var part = Inventory()
         for table in Self.tables { table.copy(ids, from: self, to: &part) }
         return part
-    }
-
-    static func json(_ value: some Encodable) -> [UInt8] {
-        do { return try JSONCoding.encode(value) } catch {
-            preconditionFailure("strings and integers can always be encoded: \(error)")
-        }
     }
 }

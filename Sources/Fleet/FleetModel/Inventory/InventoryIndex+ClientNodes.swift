@@ -1,4 +1,5 @@
 import Gossip
+import NodeTrust
 
 /// The site list's record of a client token. It has no secret, because the members verify the token themselves.
 package struct ClientTokenRecord: Sendable, Equatable {

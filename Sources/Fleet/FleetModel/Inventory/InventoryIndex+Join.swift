@@ -1,4 +1,5 @@
 import Gossip
+import NodeTrust
 import Support
 
 /// Why the head office does not enroll a node.

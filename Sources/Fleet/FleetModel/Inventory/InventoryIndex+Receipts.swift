@@ -1,3 +1,5 @@
+import NodeTrust
+
 /// Builds and merges receipts (docs/backup.md).
 extension InventoryIndex {
     /// The field of a member that a receipt has restored.

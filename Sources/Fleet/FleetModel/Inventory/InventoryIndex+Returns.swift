@@ -1,3 +1,4 @@
+import NodeTrust
 import Support
 
 /// Holds and decides the changes that sites have returned (Sources/Hosted/backup.md).

@@ -1,3 +1,5 @@
+import NodeTrust
+
 /// An inventory with lookup tables. It resolves conflicting records in the same way on every node.
 package struct InventoryIndex: Sendable {
     package typealias Sites = [String: Inventory.Entry<Inventory.Site>]

@@ -1,3 +1,5 @@
+import NodeTrust
+
 /// Merges the records of another head office node, a backup or a site into an inventory
 /// (Sources/Fleet/state-formats.md). The result depends on neither a clock nor the node that computes it.
 package struct InventoryMerge {

@@ -1,3 +1,5 @@
+import NodeTrust
+
 /// Divides a receipt into the records that take effect at once and the changes that wait for an operator
 /// (Sources/Hosted/backup.md). Every backup of the head office can seal a receipt, so all other records are dropped.
 package struct ReceiptReview: Sendable {

@@ -1,3 +1,5 @@
+import NodeTrust
+
 /// The undecided changes in a node's own receipt. The node already runs with them, so its profile keeps them until an
 /// operator decides. They grant nothing at the head office, and no other node gets them.
 package struct RetainedSettings: Sendable {

@@ -1,4 +1,5 @@
 import Gossip
+import NodeTrust
 import Support
 
 /// A change that a site has returned to the head office, and that an operator has to approve or reject
@@ -45,7 +46,7 @@ package struct ReturnedChange: Codable, Sendable, Equatable {
     package var id: String {
         if let list { return Self.id(ofList: list.name, serial: list.serial) }
         let parts = [
-            setting.map { Inventory.json($0) }, authority.map { Inventory.json($0) },
+            setting.map { JSONCoding.canonical($0) }, authority.map { JSONCoding.canonical($0) },
             removal.map { Array("\($0.kind.rawValue) \($0.id)".utf8) },
         ]
         return Self.id(hashing: parts.flatMap { $0 ?? [] })

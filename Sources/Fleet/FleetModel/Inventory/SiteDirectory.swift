@@ -1,3 +1,5 @@
+import NodeTrust
+
 /// A snapshot of the inventory for lookups. It contains no secrets.
 package struct SiteDirectory: Sendable {
     /// The current sites by name.

@@ -1,3 +1,4 @@
+import NodeTrust
 import Support
 
 /// What a node tells the other nodes of its site about its rollouts (Sources/Fleet/wire-formats.md, "Nodes of a site").

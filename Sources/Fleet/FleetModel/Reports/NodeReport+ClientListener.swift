@@ -1,3 +1,4 @@
+import NodeTrust
 import Support
 
 extension NodeReport {

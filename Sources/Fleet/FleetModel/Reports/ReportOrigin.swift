@@ -1,39 +1,13 @@
+import NodeTrust
 import Support
 
 /// Where and when a report was written.
 package struct ReportOrigin: Sendable, Equatable {
-    /// Hashes that tell the copies of a disk image apart.
-    package struct Machine: Codable, Sendable, Equatable {
-        static let adapterLimit = 4
-
-        let system: UInt32
-        let adapters: [UInt32]
-
-        /// - Parameter adapters: the permanent addresses of the network adapters.
-        package init(id: [UInt8], adapters: [[UInt8]]) {
-            func hash(_ bytes: [UInt8]) -> UInt32 {
-                SHA256.hash(Array("edgenode-machine-v1\n".utf8) + id + bytes).prefix(4).reduce(0) {
-                    $0 << 8 | UInt32($1)
-                }
-            }
-            (system, self.adapters) = (hash([]), Array(adapters.map(hash).sorted().prefix(Self.adapterLimit)))
-        }
-
-        init(system: UInt32, adapters: [UInt32]) { (self.system, self.adapters) = (system, adapters) }
-
-        /// Tolerates adapters that were added or removed.
-        package func matches(_ other: Machine) -> Bool {
-            system == other.system
-                && (adapters.isEmpty || other.adapters.isEmpty
-                    || adapters.contains { other.adapters.contains($0) })
-        }
-    }
-
     /// The node's clock, in seconds since 1970.
     package var time: Int64
     /// Chosen at random when the node starts.
     package var process: UInt64
-    package var machine: Machine?
+    package var machine: MachineIdentity?
     /// The time zone in which the node evaluates windows.
     package var timeZone: String?
     /// Where the site's other nodes reach this one, as `host:port`.
@@ -55,10 +29,10 @@ package struct ReportOrigin: Sendable, Equatable {
         time = Int64(try reader.readNumber(limit: 1 << 48))
         process = try reader.read(UInt64.self)
         var hashes: [UInt32] = []
-        for _ in 0..<(try reader.readCount(limit: 1 + Machine.adapterLimit)) {
+        for _ in 0..<(try reader.readCount(limit: 1 + MachineIdentity.adapterLimit)) {
             hashes.append(try reader.read(UInt32.self))
         }
-        machine = hashes.first.map { Machine(system: $0, adapters: Array(hashes.dropFirst())) }
+        machine = hashes.first.map { MachineIdentity(system: $0, adapters: Array(hashes.dropFirst())) }
         timeZone = Self.printable(try reader.readTruncated())
         address = Self.printable(try reader.readTruncated())
     }

@@ -1,3 +1,4 @@
+import NodeTrust
 import Support
 
 /// What a node has done with the settings of its profile (Sources/Fleet/wire-formats.md).
@@ -84,6 +85,6 @@ extension SettingsLayer {
     /// Identifies the values and the order of layers.
     package static func digest(of layers: [SettingsLayer]) -> UInt64 {
         let texts = layers.filter { !$0.values.isEmpty }.map(\.text)
-        return SHA256.hash(Inventory.json(texts)).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+        return SHA256.hash(JSONCoding.canonical(texts)).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 }

@@ -1,3 +1,4 @@
+import NodeTrust
 import Problems
 
 /// Finds the problems that only the head office can see, by comparing a node's report with its own records.

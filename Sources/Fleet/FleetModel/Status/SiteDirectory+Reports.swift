@@ -1,4 +1,5 @@
 import Gossip
+import NodeTrust
 
 extension SiteRecord {
     package var identity: SiteIdentity { SiteIdentity(name: name, labels: labels) }

@@ -1,4 +1,5 @@
 import Gossip
+import NodeTrust
 import Problems
 
 /// Derives the status of one site from its inventory record and the reports of its nodes.

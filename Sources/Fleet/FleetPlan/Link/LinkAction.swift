@@ -1,5 +1,6 @@
 import FleetModel
 import NodeConfig
+import NodeTrust
 import Upstream
 
 /// What `LinkPlan` asks its driver to do. An action that has a result names the event that returns it.

@@ -1,5 +1,6 @@
 import FleetModel
 import Gossip
+import NodeTrust
 import Upstream
 
 /// The node as `LinkPlan` sees it at one moment.

@@ -1,5 +1,6 @@
 import FleetModel
 import NodeConfig
+import NodeTrust
 import Problems
 import Support
 

@@ -1,5 +1,6 @@
 import FleetModel
 import NodeConfig
+import NodeTrust
 import Support
 
 /// Takes new settings through the steps of their trial: record, probe, apply, and then confirm or restore the previous

@@ -8,6 +8,7 @@ import FleetRelay
 import Gossip
 import HTTPFront
 import NodeConfig
+import NodeTrust
 import OCI
 import PeerExchange
 import Prefetch

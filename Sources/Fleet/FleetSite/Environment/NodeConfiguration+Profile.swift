@@ -1,5 +1,6 @@
 import FleetModel
 import NodeConfig
+import NodeTrust
 
 extension NodeConfiguration {
     /// Returns the configuration with these settings of the profile, and with its present settings of rollouts.

@@ -1,5 +1,6 @@
 import FleetModel
 import Gossip
+import NodeTrust
 
 /// The result of `rollout rollback` at a site.
 package struct SiteRollback: Sendable {

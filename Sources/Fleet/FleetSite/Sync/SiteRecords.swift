@@ -3,6 +3,7 @@ import FleetPack
 import FleetPlan
 import Logging
 import NodeConfig
+import NodeTrust
 import Problems
 import Support
 

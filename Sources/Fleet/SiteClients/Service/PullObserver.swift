@@ -2,6 +2,7 @@ import ChunkStore
 import FleetModel
 import HTTPFront
 import NIOCore
+import NodeTrust
 import Problems
 import Support
 import Synchronization

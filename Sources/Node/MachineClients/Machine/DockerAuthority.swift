@@ -1,6 +1,6 @@
 import AutoTLS
 import Certificates
-import FleetModel
+import NodeTrust
 
 /// Root's record of the CA that dockerd trusts for its tunnels (Sources/Node/identity.md). The key is in the node's
 /// `DockerProxySettings`.
@@ -10,7 +10,7 @@ struct DockerAuthority: Codable, Equatable, Sendable {
     /// The hosts that the certificate permits, sorted.
     private var hosts: [HostName]
     /// The machine on which the key was made or first seen. Nil if that has no permanent identity.
-    private var machine: ReportOrigin.Machine?
+    private var machine: MachineIdentity?
     /// Whether release 0.6.0 has made the key, which clones of the machine may therefore have too.
     private var isInherited: Bool
     /// The stamp of dockerd's PID file at the last run.
@@ -25,7 +25,7 @@ struct DockerAuthority: Codable, Equatable, Sendable {
     ///   - needsInheritedKey: whether dockerd cannot trust another key now.
     static func next(
         after record: DockerAuthority?, saved: DockerProxySettings?, for hosts: [HostName],
-        on machine: ReportOrigin.Machine?, needsInheritedKey: Bool
+        on machine: MachineIdentity?, needsInheritedKey: Bool
     ) throws -> (authority: DockerAuthority, settings: DockerProxySettings) {
         let hosts = Set(hosts).sorted()
         let isInherited = record?.isInherited ?? true
@@ -49,7 +49,7 @@ struct DockerAuthority: Codable, Equatable, Sendable {
         return (authority, settings)
     }
 
-    private func isFromAnotherMachine(than current: ReportOrigin.Machine?) -> Bool {
+    private func isFromAnotherMachine(than current: MachineIdentity?) -> Bool {
         guard let machine, let current else { return false }
         return !machine.matches(current)
     }

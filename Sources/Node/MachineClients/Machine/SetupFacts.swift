@@ -1,5 +1,5 @@
-import FleetModel
 import NodeConfig
+import NodeTrust
 import OCI
 import Routing
 import Support

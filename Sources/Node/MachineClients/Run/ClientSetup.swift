@@ -1,8 +1,8 @@
 import ContainerdConfig
-import FleetModel
 import Glibc
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Problems
 import ProxyFront
 import Support

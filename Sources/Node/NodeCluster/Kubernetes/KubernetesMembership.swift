@@ -1,11 +1,11 @@
 import FeatureSettings
-import FleetModel
 import FoundationEssentials
 import Glibc
 import Gossip
 import Logging
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Problems
 import Support
 import Workloads

@@ -1,6 +1,6 @@
-import FleetModel
 import Glibc
 import Gossip
+import NodeTrust
 import Support
 
 /// The files of rotated keys.

@@ -1,8 +1,8 @@
-import FleetModel
 import FoundationEssentials
 import Glibc
 import Gossip
 import NodeEnvironment
+import NodeTrust
 import Support
 
 /// The logic of the commands that create a cluster, invite nodes and join, without terminal I/O.

@@ -1,6 +1,5 @@
 import Bandwidth
 import ChunkStore
-import FleetModel
 import Glibc
 import Gossip
 import HTTPFront

@@ -1,6 +1,6 @@
-import FleetModel
 import FoundationEssentials
 import Gossip
+import NodeTrust
 import Support
 
 /// An invitation encoded as one line of text, with everything that a new node needs to join while no other

@@ -1,6 +1,6 @@
-import FleetModel
 import Glibc
 import NodeEnvironment
+import NodeTrust
 import Support
 
 /// The content of `cluster.join_token_file`.

@@ -1,5 +1,5 @@
-import FleetModel
 import Gossip
+import NodeTrust
 import Problems
 import Support
 

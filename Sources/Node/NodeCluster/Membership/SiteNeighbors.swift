@@ -1,6 +1,6 @@
-import FleetModel
 import Gossip
 import Logging
+import NodeTrust
 import PeerExchange
 import Support
 import Synchronization

@@ -1,12 +1,12 @@
-import FleetModel
 import FoundationEssentials
 import Glibc
+import NodeTrust
 import Support
 
 /// Reads the identity and the time zone of this machine.
 package enum LocalMachine {
     /// Nil without a permanent machine ID. Blocks.
-    package static func identity() -> ReportOrigin.Machine? {
+    package static func identity() -> MachineIdentity? {
         func read(_ path: String) -> [UInt8]? { try? TextFile(path, limit: 1 << 16).bytes }
         guard !isTransient, let id = read("/etc/machine-id"), id.count >= 32 else { return nil }
         let names = (try? FileManager.default.contentsOfDirectory(atPath: "/sys/class/net")) ?? []
@@ -14,7 +14,7 @@ package enum LocalMachine {
         let permanent = names.map { "/sys/class/net/\($0)" }.filter {
             access("\($0)/device", F_OK) == 0 && read("\($0)/addr_assign_type")?.first == UInt8(ascii: "0")
         }
-        return ReportOrigin.Machine(id: id, adapters: permanent.compactMap { read("\($0)/address") })
+        return MachineIdentity(id: id, adapters: permanent.compactMap { read("\($0)/address") })
     }
 
     /// Whether the identity can change at a restart. A container may move between hosts, and on a read-only root,

@@ -1,7 +1,7 @@
-import FleetModel
 import Logging
 import NIOPosix
 import NodeConfig
+import NodeTrust
 import Upstream
 
 /// The transport of an enrolled node with private sources of its own (Sources/Fleet/enrollment.md).

@@ -3,6 +3,7 @@ import Gossip
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import StatusModel
 import Support
 

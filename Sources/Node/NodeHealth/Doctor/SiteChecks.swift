@@ -3,6 +3,7 @@ import FleetModel
 import FleetSiteJoin
 import NodeConfig
 import NodeEnvironment
+import NodeTrust
 import Problems
 import StatusModel
 import Support

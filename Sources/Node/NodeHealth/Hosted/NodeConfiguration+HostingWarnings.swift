@@ -1,4 +1,3 @@
-import FleetModel
 import Glibc
 import GoModule
 import Gossip

@@ -1,5 +1,6 @@
 import FleetPlan
 import Gossip
+import NodeTrust
 
 @testable import FleetModel
 

@@ -1,5 +1,6 @@
 import FleetModel
 import FleetPlan
+import NodeTrust
 
 /// Follows the site's other nodes and the head office's records as `NeighborState` and `SiteAgreement` decide, and performs rollbacks at the site.
 extension SimulatedNode {

@@ -1,5 +1,5 @@
 import Certificates
-import FleetModel
+import NodeTrust
 import FoundationEssentials
 import Gossip
 import Support

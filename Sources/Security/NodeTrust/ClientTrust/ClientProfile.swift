@@ -82,6 +82,6 @@ package struct ClientProfile: Codable, Sendable, Equatable {
         }
         hashed.sender = ""
         hashed.discoveryPort = nil
-        return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))
+        return Array(SHA256.hash(JSONCoding.canonical(hashed)).prefix(16))
     }
 }

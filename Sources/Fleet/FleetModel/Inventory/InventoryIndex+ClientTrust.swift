@@ -1,4 +1,5 @@
 import Gossip
+import NodeTrust
 
 /// The facts in the site list on which the trust of client nodes depends.
 extension InventoryIndex {

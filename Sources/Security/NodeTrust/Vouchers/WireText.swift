@@ -45,14 +45,15 @@ extension NodeID: WireValue {
 }
 
 extension WireWriter {
-    mutating func writeList(_ values: [some WireValue]) {
+    package mutating func writeList(_ values: [some WireValue]) {
         writeNumber(values.count)
         for value in values { write(value.encoded) }
     }
 }
 
 extension WireReader {
-    mutating func readList<Value: WireValue>(of _: Value.Type = Value.self, limit: Int) throws(WireError)
+    package mutating func readList<Value: WireValue>(of _: Value.Type = Value.self, limit: Int)
+        throws(WireError)
         -> [Value]
     {
         var values: [Value] = []

@@ -12,7 +12,7 @@ package struct ClientSigner: Sendable {
     }
 
     /// Returns `body` followed by a signature that is valid only for this purpose and this tag.
-    func sign(_ body: [UInt8], as purpose: String) -> [UInt8] {
+    package func sign(_ body: [UInt8], as purpose: String) -> [UInt8] {
         SignedEnvelope.sign(body, with: key, domain: tag.domain(for: purpose))
     }
 
@@ -31,7 +31,7 @@ extension ClientTag {
     fileprivate func domain(for purpose: String) -> String { "edgenode client \(purpose) v2\n\(self)\n" }
 
     /// Verifies the result of `ClientSigner.sign`.
-    func isSigned(_ envelope: [UInt8], as purpose: String, by signer: NodeID) -> Bool {
+    package func isSigned(_ envelope: [UInt8], as purpose: String, by signer: NodeID) -> Bool {
         SignedEnvelope(envelope).isSigned(by: signer, domain: domain(for: purpose))
     }
 }

@@ -1,7 +1,7 @@
 import Gossip
 import Testing
 
-@testable import FleetModel
+@testable import NodeTrust
 
 @Suite struct NeighborTests {
     private static let retry = NeighborCheck.Step.retry(after: .milliseconds(500))

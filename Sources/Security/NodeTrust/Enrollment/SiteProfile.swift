@@ -59,7 +59,7 @@ package struct SiteProfile: Codable, Sendable, Equatable {
         // Both follow from `site` and `signers`.
         hashed.voucher = nil
         hashed.formerKeys = nil
-        return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))
+        return Array(SHA256.hash(JSONCoding.canonical(hashed)).prefix(16))
     }
 
     /// The hash between two nodes of which one does not know `additions`.
