@@ -54,7 +54,7 @@ struct ClusterLeaveCommand: ParsableCommand {
                 "this node still trusts the cluster's CA, and its TLS certificate is no longer renewed; "
                     + "for a CA of its own, remove \(tls.path) and run edgenode tls init")
         }
-        if !context.configuration.hostedTables.isEmpty {
+        if context.configuration.hostsContent {
             Terminal.show(
                 "hosted content that only this node has is now unavailable to the others; check edgenode status there"
             )

@@ -5,6 +5,7 @@ import ChunkStore
 import ContentAdmin
 import Gossip
 import Hosting
+import HostingConfig  // keep
 import Logging
 import NodeCluster
 import NodeConfig

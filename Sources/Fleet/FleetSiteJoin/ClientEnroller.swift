@@ -78,7 +78,7 @@ package struct ClientEnroller: Sendable {
         } else if configuration.mode.cluster.list != nil {
             reason =
                 "this machine is a member of a cluster. To make it a client node, remove [[cluster.member]]"
-        } else if !configuration.hostedTables.isEmpty {
+        } else if configuration.hostsContent {
             reason = "this node hosts images or modules, which a client node cannot do"
         } else {
             return

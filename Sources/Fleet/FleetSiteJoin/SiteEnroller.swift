@@ -249,6 +249,6 @@ extension NodeConfiguration {
     /// image, or may have been revoked.
     var keepsKeyWhenJoining: Bool {
         if case .memberList = mode.cluster { return true }
-        return !mode.isEnrolled && (!mode.parents.isEmpty || !hostedTables.isEmpty)
+        return !mode.isEnrolled && (!mode.parents.isEmpty || hostsContent)
     }
 }

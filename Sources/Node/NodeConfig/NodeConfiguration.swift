@@ -69,6 +69,9 @@ package struct NodeConfiguration: Sendable, Equatable {
     /// The proxy that `edgenode join` has saved.
     package var savedProxy: SavedProxy? { enrollment?.proxy ?? clientEnrollment?.proxy }
 
+    /// Whether there is a `[[registry.hosted]]` or a `[[go.hosted]]` table.
+    package var hostsContent: Bool { !registry.hosted.isEmpty || !go.hosted.isEmpty }
+
     /// Throws if the enrollment is corrupt, for operations that would otherwise treat the node as one without a site.
     package func checkEnrollment() throws(ConfigurationError) {
         if let enrollmentFailure { throw enrollmentFailure }

@@ -90,7 +90,7 @@ extension NodeConfiguration {
     /// Whether clients can add private content, by a push or with their own credentials. Distributed settings have no
     /// other private source, because they cannot use the node's credentials.
     var storesContentOfClients: Bool {
-        !registry.hosted.isEmpty || !go.hosted.isEmpty
+        hostsContent
             || registry.entries.contains {
                 $0.upstream.push != nil || $0.hasOwnWay && $0.upstream.passesCredentials
             }

@@ -5,6 +5,7 @@ import Foundation
 import Gossip
 import HTTPFront
 import Hosting
+import HostingConfig
 import Logging
 import NodeConfig
 import Prefetch

@@ -1,6 +1,7 @@
 import BucketStore
 import Holds
 import Hosting
+import HostingConfig  // keep
 import NodeEnvironment
 import NodeHealth
 import PeerExchange

@@ -1,5 +1,6 @@
 import Gossip
 import HostedLog
+import HostingConfig  // keep
 import Logging
 import NodeConfig
 import Prefetch

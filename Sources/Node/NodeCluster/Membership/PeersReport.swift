@@ -1,4 +1,3 @@
-import BucketStore
 import FetchPlanning
 import Gossip
 import NodeConfig
@@ -25,7 +24,7 @@ package struct PeersReport: Sendable {
         let (gossip, meter) = (cluster.gossip, cluster.network.meter)
         let members = await gossip.standings(of: gossip.nearest()).map(meter.estimate(of:))
         let servers = servers.map {
-            meter.estimate(ofServer: $0, $0 == BucketSource.name ? .bucket : .upstream)
+            meter.estimate(ofServer: $0, $0 == SourceCatalog.bucketName ? .bucket : .upstream)
         }
         var summary = cluster.report
         summary.sources = SourceCatalog(meter: meter, cluster: cluster, parents: configuration.parents)
@@ -45,7 +44,7 @@ package struct PeersReport: Sendable {
             return name
         }
         var seen: Set<String> = []
-        return ((hasBucket ? [BucketSource.name] : []) + upstreams.map(\.name) + measured.sorted())
+        return ((hasBucket ? [SourceCatalog.bucketName] : []) + upstreams.map(\.name) + measured.sorted())
             .filter { seen.insert($0).inserted }
     }
 }

@@ -1,4 +1,3 @@
-import BucketStore
 import FetchPlanning
 import Gossip
 import PeerExchange
@@ -9,6 +8,8 @@ import Upstream
 package struct SourceCatalog: Sendable {
     /// The bytes for which sources are ranked if no content is given: a typical layer.
     package static let typicalSize: Int64 = 16 << 20
+    /// The name under which the second tier of the store is measured.
+    package static let bucketName = "bucket"
 
     package let meter: SourceMeter
     private let members: [NodeID: MemberView]
@@ -31,7 +32,7 @@ package struct SourceCatalog: Sendable {
             return summary
         case .server(let name):
             guard let parent = parents.first(where: { $0.name == name }) else {
-                return SourceSummary(kind: name == BucketSource.name ? "bucket" : "upstream", name: name)
+                return SourceSummary(kind: name == Self.bucketName ? "bucket" : "upstream", name: name)
             }
             return SourceSummary(kind: "parent", name: parent.base.origin == .cluster ? "cluster" : name)
         }

@@ -140,15 +140,16 @@ package struct StoreHandover: Sendable {
             opened = try? configuration.contentOpenedBySite.map { try ContentPattern($0) }
         default: break
         }
-        let tables = configuration.hostedTables
+        let registries = configuration.registry.hosted
+        let modules = configuration.go.hosted
         return { subject in
             guard case .resource(let resource) = subject else { return true }
             // The tables of hosted content name its readers.
             let isHosted =
                 switch resource {
                 case .repository(let repository):
-                    tables.registries.contains { $0.host == repository.registry }
-                case .module(let path): tables.modules.contains { $0.modules.matches(path) }
+                    registries.contains { $0.host == repository.registry }
+                case .module(let path): modules.contains { $0.modules.matches(path) }
                 case .registry, .node: false
                 }
             return !isHosted && opened?.contains { $0.matches(resource) } != false

@@ -10,7 +10,6 @@ import HTTPFront
 import Logging
 import NodeConfig
 import ProxyFront
-import Replication
 import Support
 import Upstream
 
@@ -56,14 +55,14 @@ extension NodeConfiguration {
             maxUnused: store.maxUnused.map { ChunkStore.AgeLimit(pattern: $0.pattern, age: $0.age) }
                 + [Self.refusalsUnused])
         // Hosted content cannot be evicted, so the reserve would refuse pushes and restores.
-        if store.hasDefaultLimits, hostedTables.isEmpty, DataDirectory(node.dataDirectory).storeSharesDisk {
+        if store.hasDefaultLimits, !hostsContent, DataDirectory(node.dataDirectory).storeSharesDisk {
             configuration.preferredFree = Self.sharedDiskReserve.bytes(at: node.dataDirectory)
         }
         configuration.guaranteedSize = store.guaranteedSize.bytes(at: node.dataDirectory)
         configuration.minimumFree = store.minimumFree.bytes(at: node.dataDirectory)
         configuration.kept = RegistryServerSettings.pushPatterns
         configuration.deduplicatesSoleCopies = store.deduplicatesSoleCopies
-        configuration.hostsContent = !hostedTables.isEmpty
+        configuration.hostsContent = hostsContent
         configuration.maintenance.scrubRate = store.scrubRate
         configuration.memory = ChunkStore.MemoryLimits(bytes: cacheBytes - answerBytes)
         configuration.memory.skippedPrefixes = [PinnedSums.prefix]
@@ -71,17 +70,6 @@ extension NodeConfiguration {
         configuration.memory.chunkPlanBytes = Int(MachineMemory.limit / 16)
         configuration.memory.openFiles = OpenFilesLimit.blobs
         return configuration
-    }
-
-    package var hostedTables: HostedTables {
-        HostedTables(registries: registry.hosted, modules: go.hosted, hasBucket: bucket.location != nil)
-    }
-
-    /// - Parameter key: the node's key, if it has one.
-    package func hostedTables(of key: NodeID?) -> HostedTables {
-        var tables = hostedTables
-        tables.node = key.map { HostingNode($0, name: node.shownName) }
-        return tables
     }
 
     /// The memory budget of all in-memory caches.

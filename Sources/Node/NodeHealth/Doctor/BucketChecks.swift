@@ -1,5 +1,6 @@
 import BucketStore
 import Glibc
+import HostingConfig  // keep
 import Logging
 import NodeConfig
 import NodeEnvironment

@@ -1,3 +1,4 @@
+import HostingConfig  // keep
 import NodeConfig
 import StatusModel
 import StatusReport

@@ -106,7 +106,7 @@ package struct MachineChecks {
             return "free disk space, or give the store a share of the reserve: at the head office, run "
                 + "edgenode site config \(ShellText.argument(site)) --set store.guaranteed_size=SIZE"
         }
-        return configuration.hostedTables.isEmpty
+        return !configuration.hostsContent
             ? "free disk space, or remove pins"
             : "free disk space, or delete old releases with a retention rule (docs/hosting.md#retention)"
     }

@@ -1,6 +1,7 @@
 import BucketStore
 import FoundationEssentials
 import Gossip
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import Support

@@ -1,0 +1,9 @@
+import BucketStore
+import NodeCluster
+import Testing
+
+struct BucketSourceNameTests {
+    @Test func reportsFindTheMeasurementsOfTheBucket() {
+        #expect(SourceCatalog.bucketName == BucketSource.name)
+    }
+}
