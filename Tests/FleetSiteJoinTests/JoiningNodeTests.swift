@@ -1,3 +1,4 @@
+import FleetConfig
 import FleetModel
 import Gossip
 import Logging
@@ -31,7 +32,9 @@ struct JoiningNodeTests {
     ])
     func keepsOnlyAKeyThatWasSetUpByHand(text: String, isEnrolled: Bool, expected: Bool) throws {
         let saved = isEnrolled ? enrollment(key: Self.key) : nil
-        let parsed = try NodeConfiguration.parse(text, environment: ["HOME": "/h"]) { _ in saved }
+        let parsed = try NodeConfiguration.parse(text, environment: ["HOME": "/h"], sections: .ofSite) { _ in
+            saved
+        }
         #expect(parsed.configuration.keepsKeyWhenJoining == expected)
     }
 
@@ -64,7 +67,7 @@ struct JoiningNodeTests {
         let own = "\(try data.loadOrCreateKey().id)"
         let clock = ManualClock()
         let reading: @Sendable () throws -> NodeConfiguration = {
-            try ConfigurationFile.load(file, environment: [:]).parsed.configuration
+            try ConfigurationFile.load(file, environment: [:], sections: .ofSite).parsed.configuration
         }
         let watcher = EnrollmentWatcher(try reading(), logger: Logger(label: "test"), clock: clock)
         async let next = watcher.next(reading: reading)

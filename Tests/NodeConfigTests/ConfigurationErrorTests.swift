@@ -1,3 +1,4 @@
+import FleetConfig
 import NodeConfig
 import Testing
 
@@ -130,7 +131,8 @@ struct ConfigurationErrorTests {
     @Test("each is reported with its line, its key and what to do", arguments: mistakes)
     func mistake(_ mistake: Mistake) throws {
         let error = try #require(throws: ConfigurationError.self) {
-            try NodeConfiguration.parse(mistake.text, environment: ["HOME": "/home/me"], file: "c.toml")
+            try NodeConfiguration.parse(
+                mistake.text, environment: ["HOME": "/home/me"], file: "c.toml", sections: .ofSite)
         }
         #expect(error.issues.count == 1, "\(error)")
         #expect(error.issues.first?.source == .line(mistake.line), "\(error)")
@@ -141,7 +143,8 @@ struct ConfigurationErrorTests {
     @Test func reportsAllErrorsInLineOrder() throws {
         let text = "[log]\nlevel = 1\n\n[store]\ncapacity = true\nfold_afer = \"1d\"\n"
         let error = try #require(throws: ConfigurationError.self) {
-            try NodeConfiguration.parse(text, environment: ["HOME": "/h", "EDGENODE_GO_FRESH_FOR": "soon"])
+            try NodeConfiguration.parse(
+                text, environment: ["HOME": "/h", "EDGENODE_GO_FRESH_FOR": "soon"], sections: .ofSite)
         }
         #expect(
             error.issues.map(\.key) == ["log.level", "store.capacity", "store.fold_afer", "go.fresh_for"])
@@ -151,7 +154,8 @@ struct ConfigurationErrorTests {
     @Test func rejectsCredentialsInURLWithoutLeakingThem() throws {
         let error = try #require(throws: ConfigurationError.self) {
             try NodeConfiguration.parse(
-                "[go]\nupstreams = \"https://me:hunter2@a.example\"", environment: ["HOME": "/h"])
+                "[go]\nupstreams = \"https://me:hunter2@a.example\"", environment: ["HOME": "/h"],
+                sections: .ofSite)
         }
         #expect(!error.description.contains("hunter2"))
         #expect(error.description.contains("netrc"))
@@ -159,11 +163,12 @@ struct ConfigurationErrorTests {
 
     @Test func hasNoDefaultDataDirectoryWithoutHome() throws {
         let error = try #require(throws: ConfigurationError.self) {
-            try NodeConfiguration.parse("", environment: [:])
+            try NodeConfiguration.parse("", environment: [:], sections: .ofSite)
         }
         #expect(error.issues.map(\.key) == ["node.data_dir"])
         #expect(throws: Never.self) {
-            try NodeConfiguration.parse("[node]\ndata_dir = \"/srv/edge\"", environment: [:])
+            try NodeConfiguration.parse(
+                "[node]\ndata_dir = \"/srv/edge\"", environment: [:], sections: .ofSite)
         }
     }
 
@@ -176,7 +181,7 @@ struct ConfigurationErrorTests {
         let lines = head.split(separator: "\n", omittingEmptySubsequences: false).count
         let text = head + "\"bad\" = { a = [1, { b = 2 }], c.d = 3 }\nbad2 = 1\n"
         let error = try #require(throws: ConfigurationError.self) {
-            try NodeConfiguration.parse(text, environment: ["HOME": "/h"])
+            try NodeConfiguration.parse(text, environment: ["HOME": "/h"], sections: .ofSite)
         }
         #expect(error.issues.map(\.source) == [.line(lines), .line(lines + 1)])
     }

@@ -1,10 +1,11 @@
+import FleetConfig
 import NodeConfig
 import Testing
 
 @Suite("Reloading a configuration")
 struct ConfigurationReloadTests {
     private func parse(_ text: String) throws -> NodeConfiguration {
-        try NodeConfiguration.parse(text, environment: ["HOME": "/h"]).configuration
+        try NodeConfiguration.parse(text, environment: ["HOME": "/h"], sections: .ofSite).configuration
     }
 
     private static func tls(_ name: String) -> String {

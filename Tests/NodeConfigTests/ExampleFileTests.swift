@@ -1,3 +1,4 @@
+import FleetConfig
 import Foundation
 import NodeConfig
 import Testing
@@ -29,8 +30,8 @@ struct ExampleFileTests {
     @Test func findsTheExampleFile() { #expect(Self.text.contains("[node]")) }
 
     @Test func exampleValuesEqualDefaults() throws {
-        let example = try NodeConfiguration.parse(Self.text, environment: Self.environment)
-        let nothing = try NodeConfiguration.parse("", environment: Self.environment)
+        let example = try NodeConfiguration.parse(Self.text, environment: Self.environment, sections: .ofSite)
+        let nothing = try NodeConfiguration.parse("", environment: Self.environment, sections: .ofSite)
         #expect(example.configuration == nothing.configuration)
     }
 
@@ -41,7 +42,8 @@ struct ExampleFileTests {
             var changed = lines
             changed[index] = line
             let text = changed.joined(separator: "\n")
-            return try? NodeConfiguration.parse(text, environment: Self.environment).configuration
+            return try? NodeConfiguration.parse(text, environment: Self.environment, sections: .ofSite)
+                .configuration
         }
         var compared = 0
         for (index, line) in lines.enumerated() {
@@ -58,7 +60,9 @@ struct ExampleFileTests {
 
     @Test func listsExactlyTheSupportedKeys() throws {
         // Parsing proves that nothing else is mentioned: unknown keys are errors.
-        let keys = try NodeConfiguration.parse(Self.complete, environment: Self.environment).keys
+        let keys = try NodeConfiguration.parse(
+            Self.complete, environment: Self.environment, sections: .ofSite
+        ).keys
         #expect(keys.count > 40)
         #expect(keys.contains("go.upstream.password_file"))
     }
@@ -71,7 +75,9 @@ struct ExampleFileTests {
             guard let equals = line.range(of: " = "), line.first?.isLetter == true else { continue }
             mentioned.insert("\(section).\(line[..<equals.lowerBound])")
         }
-        let keys = try NodeConfiguration.parse(Self.complete, environment: Self.environment).keys
+        let keys = try NodeConfiguration.parse(
+            Self.complete, environment: Self.environment, sections: .ofSite
+        ).keys
         #expect(Set(keys).subtracting(mentioned).isEmpty)
         #expect(mentioned.subtracting(keys).isEmpty)
     }

@@ -1,3 +1,4 @@
+import FleetConfig
 import NodeConfig
 import Testing
 
@@ -6,7 +7,8 @@ struct KeyAliasTests {
     private func parse(_ text: String, _ environment: [String: String] = [:]) throws
         -> NodeConfiguration.Parsed
     {
-        try NodeConfiguration.parse(text, environment: environment.merging(["HOME": "/h"]) { $1 })
+        try NodeConfiguration.parse(
+            text, environment: environment.merging(["HOME": "/h"]) { $1 }, sections: .ofSite)
     }
 
     private func issues(_ text: String, _ environment: [String: String] = [:]) throws -> [ConfigurationIssue]

@@ -1,3 +1,4 @@
+import FleetConfig
 import FleetModel
 import NodeTrust
 import Problems
@@ -29,7 +30,9 @@ struct SettingScopeTests {
 
     /// A new key that fails here needs a decision in `SettingScope+Keys.swift`.
     @Test func everyKeyIsDeclaredOnce() throws {
-        let parsed = try NodeConfiguration.parse(ExampleFileTests.complete, environment: ["HOME": "/"]).keys
+        let parsed = try NodeConfiguration.parse(
+            ExampleFileTests.complete, environment: ["HOME": "/"], sections: .ofSite
+        ).keys
         let declared = SettingScope.keys.map(\.key)
         #expect(Set(parsed).symmetricDifference(declared).sorted() == [])
         #expect(Set(declared).count == declared.count)
@@ -38,7 +41,8 @@ struct SettingScopeTests {
     @Test func anUndeclaredKeyIsRefused() throws {
         var document = try ConfigurationDocument("", file: nil, dropIns: [])
         let line = document.addOrigin("site")
-        let reader = ConfigurationReader(document, environment: [:], permitted: .unrestricted)
+        let reader = ConfigurationReader(
+            document, sections: .ofSite, environment: [:], permitted: .unrestricted)
         let table: [String: TOMLNode] = [
             "flag": TOMLNode(value: .flag(true), line: line), "list": TOMLNode(value: .list([]), line: line),
             "pairs": TOMLNode(value: .table([:]), line: line),
@@ -52,7 +56,8 @@ struct SettingScopeTests {
     @Test func everyKeyForAFileOrASecretIsLocal() throws {
         func takesPath(_ key: String) -> Bool {
             do {
-                _ = try NodeConfiguration.parse("\(key) = \"./relative\"", environment: ["HOME": "/"])
+                _ = try NodeConfiguration.parse(
+                    "\(key) = \"./relative\"", environment: ["HOME": "/"], sections: .ofSite)
             } catch {
                 return error.issues.contains { $0.message.contains("absolute path") }
             }

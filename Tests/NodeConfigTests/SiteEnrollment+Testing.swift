@@ -1,3 +1,4 @@
+import FleetConfig
 import FleetModel
 import NodeTrust
 
@@ -39,7 +40,9 @@ extension NodeMode.Site {
         -> NodeConfiguration.Parsed
     {
         let variables = environment.merging(["EDGENODE_NODE_DATA_DIR": "/data"]) { $1 }
-        return try NodeConfiguration.parse(text, environment: variables, file: "cluster.toml") {
+        return try NodeConfiguration.parse(
+            text, environment: variables, file: "cluster.toml", sections: .ofSite
+        ) {
             (_: String) throws(ConfigurationError) -> SiteEnrollment? in
             switch self {
             case .absent, .client, .corruptClient: return nil

@@ -1,3 +1,4 @@
+import FleetConfig
 import Problems
 import Testing
 
@@ -106,7 +107,9 @@ struct SiteLayerTests {
     @Test func anInvalidProfileIsNamedInTheError() throws {
         var enrollment = SiteEnrollment.shop
         enrollment.profile.signers = ["typo"]
-        let error = try #require(throws: ConfigurationError.self) { try enrollment.validate() }
+        let error = try #require(throws: ConfigurationError.self) {
+            try enrollment.validate(sections: .ofSite)
+        }
         #expect(error.description.hasPrefix("the site's profile: fleet.trusted_keys: "))
     }
 

@@ -3,6 +3,7 @@ import ChunkStore
 import DeltaTransfer
 import GoProxyCore
 import Gossip
+import HostingConfig  // keep
 import Logging
 import NodeConfig
 import NodeEnvironment

@@ -116,7 +116,7 @@ struct ClusterMove {
                 "for its earlier roles, run on the node with the new root key: sudo edgenode cluster grant \(name) \(lost)"
             )
         }
-        if configuration.bucket.location != nil {
+        if configuration.provided.hasBucket {
             say("if the earlier cluster owned the bucket, run on one member: sudo edgenode bucket attach")
         }
         say("client nodes must join again, with a token from: sudo edgenode cluster invite --client")

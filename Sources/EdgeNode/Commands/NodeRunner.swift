@@ -197,7 +197,7 @@ struct NodeRunner: Sendable {
                 logger.notice("restarting, because this machine has left its site")
             } else {
                 let kind = next.mode.isClientNode ? "client node" : "node"
-                logger.notice("restarting as a \(kind) of the site \(next.fleet.site)")
+                logger.notice("restarting as a \(kind) of the site \(next.provided.siteName)")
             }
             return Self.source(of: next)
         case .settingsChanged:

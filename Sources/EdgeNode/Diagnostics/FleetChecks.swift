@@ -1,3 +1,4 @@
+import FleetConfig  // keep
 import FleetModel
 import NodeConfig
 import StatusModel

@@ -9,6 +9,9 @@ import Synchronization
 package protocol Feature: Sendable {
     static var commands: [CommandEntry] { get }
 
+    /// The tables that the feature adds to the configuration.
+    static var sections: [any AddedSection.Type] { get }
+
     /// Opens the content that the feature keeps in the store, for a node or for a command that runs without one.
     static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)?
 
@@ -29,6 +32,7 @@ package protocol Feature: Sendable {
 }
 
 extension Feature {
+    package static var sections: [any AddedSection.Type] { [] }
     package static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)? { nil }
     package mutating func adjust(_ configuration: inout NodeConfiguration) {}
     package func revert(afterFailedStart error: any Error) -> Bool { false }
@@ -45,6 +49,7 @@ package enum Features {
     /// Call it once, before anything reads a configuration or parses a command.
     package static func install(_ features: [any Feature.Type]) {
         installed.withLock { $0 = features }
+        SectionList.installed = SectionList(features.flatMap { $0.sections })
     }
 
     /// Returns nil if no feature keeps content in the store.

@@ -14,7 +14,7 @@ extension ServingComponents {
     var prefetcher: Prefetcher {
         Prefetcher(
             persistent.store, content: content, directory: parser.directory,
-            platforms: configuration.fleet.platforms)
+            platforms: configuration.provided.platforms)
     }
 
     /// Keeps the images of `[keep]` and the vulnerability database until the task is canceled.

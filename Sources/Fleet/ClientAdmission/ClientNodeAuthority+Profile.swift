@@ -68,7 +68,7 @@ extension ClientNodeAuthority {
             profile.certificate = identity.authority
             profile.login = authority.seal(login.login)
         }
-        profile.labels = configuration.fleet.labels
+        profile.labels = configuration.provided.siteLabels
         profile.timeZone = configuration.siteProfile?.site.timeZone
         profile.discoveryPort = cluster?.gossip.port
         let databases = configuration.sumdbs.filter { setup.sumDatabases.map(\.name).contains($0.name) }
@@ -81,7 +81,7 @@ extension ClientNodeAuthority {
         }
         profile.sources = sources == ContentSources() ? nil : sources
         profile.isEnrolledSite = standing.isEnrolled
-        profile.signers = Set((configuration.fleet.trustedKeys + standing.signers).map(\.description))
+        profile.signers = Set((configuration.provided.signers + standing.signers).map(\.description))
             .sorted()
         // These have passed the member's own trial, unlike those that its profile merely offers.
         profile.settings = configuration.distributed.layers.profile.forClientNodes

@@ -149,7 +149,7 @@ struct MemberStanding: Sendable {
         let neighbors = peers.filter { $0.zone == own.zone && !$0.roles.isTrustWithheld }
             .map { ClientProfile.Member(key: "\($0.node)", name: $0.name) }
             .sorted { $0.key < $1.key }
-        site = configuration.fleet.site.isEmpty ? own.zone.text : configuration.fleet.site
+        site = configuration.provided.siteName.isEmpty ? own.zone.text : configuration.provided.siteName
         members =
             [ClientProfile.Member(key: "\(key.id)", name: gossip.certifiedRecord.record.name)]
             + neighbors.prefix(Self.memberLimit - 1)

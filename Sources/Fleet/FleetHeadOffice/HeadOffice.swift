@@ -4,6 +4,7 @@ import FleetModel
 import Gossip
 import HostedLog
 import Hosting
+import HostingConfig
 import NodeConfig
 import OCI
 import Prefetch

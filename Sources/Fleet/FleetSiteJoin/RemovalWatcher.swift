@@ -108,7 +108,7 @@ package struct RemovalWatcher: Sendable {
         // Clients expect all nodes of a site on the same port.
         let ports = configuration.node.listen.map { Int($0.port) }
         guard let port = ports.first(where: { $0 != 0 }) else { return [:] }
-        let interval = configuration.fleet.interval
+        let interval = configuration.provided.contactInterval
         return await withTaskGroup(of: (String, Probe).self) { group in
             for (host, node) in enrollment.profile.removedNodesByHost {
                 group.addTask {

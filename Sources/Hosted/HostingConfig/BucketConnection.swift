@@ -2,6 +2,7 @@ import BucketStore
 import Logging
 import NIOPosix
 import NodeConfig
+import NodeEnvironment
 import ObjectStorage
 import Support
 import Upstream

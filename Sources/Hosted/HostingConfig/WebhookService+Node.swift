@@ -1,5 +1,6 @@
 import Logging
 import NodeConfig
+import NodeEnvironment
 import Replication
 import Webhooks
 

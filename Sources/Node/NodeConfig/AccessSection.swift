@@ -22,7 +22,7 @@ package struct AccessSection: Sendable, Equatable {
 }
 
 extension AccessSection: RebuiltSection {
-    static let tableName = "access"
+    package static let tableName = "access"
 
     private enum StatusFor: String, CaseIterable { case anyone, viewer }
 

@@ -8,9 +8,9 @@ package struct AuditSettings: Sendable, Equatable {
 }
 
 extension AuditSettings: KeyedSection {
-    static let tableName = "audit"
+    package static let tableName = "audit"
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         [
             SectionKey("file", \.file, .optionalString, on: .restart),
             SectionKey("max_size", \.maxSize, .size(4096...(1 << 40)), on: .restart),
@@ -23,5 +23,5 @@ extension AuditSettings: KeyedSection {
         read(section)
     }
 
-    static func reportName(of key: SectionKey<Self>) -> String { tableName }
+    package static func reportName(of key: SectionKey<Self>) -> String { tableName }
 }

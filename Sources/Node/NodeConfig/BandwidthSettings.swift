@@ -9,10 +9,10 @@ package struct BandwidthSettings: Sendable, Equatable {
 }
 
 extension BandwidthSettings: KeyedSection {
-    static let tableName = "bandwidth"
-    static let tableAlias: String? = "line"
+    package static let tableName = "bandwidth"
+    package static let tableAlias: String? = "line"
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         [
             SectionKey("rate", \.rates.usual, .rate, on: .reload),
             SectionKey("hours", \.rates.rules, .rateRules, on: .reload),

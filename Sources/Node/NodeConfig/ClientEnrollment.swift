@@ -131,10 +131,10 @@ package struct ClientEnrollment: Codable, Sendable, Equatable {
     }
 
     /// Throws if no node could start with the settings of this enrollment.
-    package func validate() throws(ConfigurationError) {
+    package func validate(sections: SectionList = .installed) throws(ConfigurationError) {
         let source = ConfigurationSource(
             document: try ConfigurationDocument("", file: nil, dropIns: []), file: nil,
-            environment: ["HOME": "/"], site: .client(self))
+            environment: ["HOME": "/"], sections: sections, site: .client(self))
         _ = try source.parse()
     }
 

@@ -51,7 +51,7 @@ package struct ClusterSettings: Sendable, Equatable {
 }
 
 extension ClusterSettings: ConfigurationSection {
-    static let tableName = "cluster"
+    package static let tableName = "cluster"
 
     /// A reload can change the number of copies, and replace one static member list with another. Every other
     /// change requires a restart.
@@ -221,5 +221,12 @@ extension SettingKind where Value == NodeID {
 extension SettingKind where Value == NodeID? {
     static var optionalNodeKey: SettingKind {
         SettingKind<NodeID>.nodeKey.map { (key: NodeID) -> NodeID? in key }
+    }
+}
+
+extension SettingKind where Value == [NodeID] {
+    /// Public keys of nodes, as `edgenode key` prints them.
+    package static var nodeKeys: SettingKind {
+        SettingKind<NodeID>.nodeKey.list()
     }
 }

@@ -6,9 +6,12 @@ extension ConfigurationDocument {
     /// tables first.
     /// - Parameters:
     ///   - names: the keys that exist.
+    ///   - lists: the sections that are arrays of tables.
     ///   - environment: the variables that override keys.
     /// - Returns: the keys of the profile that the node overrides, and the values that are not settings at all.
-    mutating func add(_ layers: DistributedLayers, names: [SettingNames], environment: [String: String]) -> (
+    mutating func add(
+        _ layers: DistributedLayers, names: [SettingNames], lists: [String], environment: [String: String]
+    ) -> (
         overridden: [String], issues: [ConfigurationIssue]
     ) {
         let own = self
@@ -29,7 +32,9 @@ extension ConfigurationDocument {
             for (key, text) in layer.values.sorted(by: { $0.key < $1.key }) {
                 if hasHigherLimits, SettingsLayer.limitKeys.contains(key) { continue }
                 let node: TOMLNode
-                do throws(InvalidSetting) { node = try Self.value(text, of: key, known, line: line) } catch {
+                do throws(InvalidSetting) {
+                    node = try Self.value(text, of: key, known, lists: lists, line: line)
+                } catch {
                     issues.append(ConfigurationIssue(.line(line), key: key, error.message))
                     continue
                 }
@@ -74,7 +79,9 @@ extension ConfigurationDocument {
             ?? candidates.first { root.node(at: Array($0.prefix(1))) != nil } ?? candidates.first ?? [key]
     }
 
-    private static func value(_ text: String, of key: String, _ known: [String: SettingNames], line: Int)
+    private static func value(
+        _ text: String, of key: String, _ known: [String: SettingNames], lists: [String], line: Int
+    )
         throws(InvalidSetting) -> TOMLNode
     {
         let path = key.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
@@ -82,7 +89,7 @@ extension ConfigurationDocument {
             throw InvalidSetting("unknown key; use the form SECTION.KEY, and set a nested table as a whole")
         }
         if path.count == 1, known.keys.contains(where: { $0.hasPrefix(key + ".") }),
-            !NodeConfiguration.topLevelLists.contains(key)
+            !lists.contains(key)
         {
             throw InvalidSetting("is a table; set its keys one by one")
         }

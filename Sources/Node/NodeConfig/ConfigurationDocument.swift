@@ -142,15 +142,20 @@ struct ConfigurationDocument {
 }
 
 extension TOMLNode {
-    func node(at path: [String]) -> TOMLNode? {
+    package func node(at path: [String]) -> TOMLNode? {
         path.reduce(self) { (node: TOMLNode?, key) in
             if case .table(let table)? = node?.value { table[key] } else { nil }
         }
     }
 
     /// The items of an array of tables that is not empty.
-    var tables: [TOMLNode]? {
+    package var tables: [TOMLNode]? {
         guard case .list(let items) = value, case .table? = items.first?.value else { return nil }
         return items
     }
+}
+
+extension TOMLNode.Value {
+    /// The value as one line of TOML.
+    package var inlineText: String { ConfigurationDocument.text(of: self) }
 }

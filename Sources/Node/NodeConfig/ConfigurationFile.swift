@@ -14,10 +14,11 @@ package enum ConfigurationFile {
     /// which override the distributed settings.
     /// - Throws: `ConfigurationError`, also if an explicitly named file does not exist.
     package static func load(
-        _ path: String?, environment: [String: String] = ProcessInfo.processInfo.environment
+        _ path: String?, environment: [String: String] = ProcessInfo.processInfo.environment,
+        sections: SectionList = .installed
     ) throws(ConfigurationError) -> (parsed: NodeConfiguration.Parsed, file: String?) {
         let texts = try read(path, environment)
-        return (try texts.parse(), texts.file)
+        return (try texts.parse(sections: sections), texts.file)
     }
 
     private static func read(_ path: String?, _ environment: [String: String]) throws(ConfigurationError)

@@ -20,7 +20,7 @@ package struct ConfigurationIssue: Error, Equatable, Sendable, CustomStringConve
     /// The problem and its remedy.
     package var message: String
 
-    init(_ source: Source, key: String, _ message: String) {
+    package init(_ source: Source, key: String, _ message: String) {
         self.source = source
         self.key = key
         self.message = TextDecoding.visible(message)

@@ -4,11 +4,12 @@ import Support
 ///
 /// A key is named only where it is read. Any key that is left at the end is therefore unknown, and is
 /// reported with the closest valid key.
-final class ConfigurationReader {
+package final class ConfigurationReader {
     private let root: [String: TOMLNode]
     private let environment: [String: String]
     private let firstDistributedLine: Int
     private let permitted: SettingScope
+    let addedSections: SectionList
     let rolloutsLine: Int?
     private var sections = KnownKeys()
     private var leftovers: [(section: String, unread: [String: TOMLNode], known: KnownKeys)] = []
@@ -27,8 +28,10 @@ final class ConfigurationReader {
 
     /// - Parameter permitted: the least open scope that a distributed key may have.
     init(
-        _ document: ConfigurationDocument, environment: [String: String], permitted: SettingScope = .everyNode
+        _ document: ConfigurationDocument, sections: SectionList, environment: [String: String],
+        permitted: SettingScope = .everyNode
     ) {
+        addedSections = sections
         self.permitted = permitted
         if case .table(let table) = document.root.value { root = table } else { root = [:] }
         self.environment = environment
@@ -49,7 +52,7 @@ final class ConfigurationReader {
     }
 
     /// The table of a section; empty if the document does not have it.
-    func section<Section: ConfigurationSection>(_: Section.Type) -> SectionReader {
+    package func section<Section: ConfigurationSection>(_: Section.Type) -> SectionReader {
         let (name, node) = find(Section.tableName, alias: Section.tableAlias)
         var table: [String: TOMLNode] = [:]
         if case .table(let entries)? = node?.value {
@@ -62,7 +65,7 @@ final class ConfigurationReader {
     }
 
     /// The tables of an array of tables; nil if the document does not have it.
-    func list<Section: ConfigurationSection>(_: Section.Type) -> [SectionReader]? {
+    package func list<Section: ConfigurationSection>(_: Section.Type) -> [SectionReader]? {
         let (name, node) = find(Section.tableName, alias: Section.tableAlias)
         guard let node else { return nil }
         if let line = node.line,

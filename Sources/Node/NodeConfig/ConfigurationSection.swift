@@ -1,5 +1,5 @@
 /// A top-level table of the configuration file, or a top-level array of tables.
-protocol ConfigurationSection: Equatable {
+package protocol ConfigurationSection: Equatable {
     /// The name of the table in the file.
     static var tableName: String { get }
     /// The name that earlier releases used. It is still accepted, without a warning.
@@ -10,31 +10,31 @@ protocol ConfigurationSection: Equatable {
 }
 
 extension ConfigurationSection {
-    static var tableAlias: String? { nil }
+    package static var tableAlias: String? { nil }
 
     /// The name in a `ReloadReport`. Scripts read it, so it does not change when the table is renamed.
-    static var reportName: String { tableAlias ?? tableName }
+    package static var reportName: String { tableAlias ?? tableName }
 }
 
 /// A section that a reload applies as a whole, because the node rebuilds the components that use it.
 ///
 /// A section with a key that is read only at startup must be a `KeyedSection` instead.
-protocol RebuiltSection: ConfigurationSection {}
+package protocol RebuiltSection: ConfigurationSection {}
 
 extension RebuiltSection {
-    mutating func reload(_ new: Self, report: inout ReloadReport) {
+    package mutating func reload(_ new: Self, report: inout ReloadReport) {
         if self != new { report.taken.append(Self.reportName) }
         self = new
     }
 }
 
 extension Array: ConfigurationSection, RebuiltSection where Element: RebuiltSection {
-    static var tableName: String { Element.tableName }
-    static var tableAlias: String? { Element.tableAlias }
+    package static var tableName: String { Element.tableName }
+    package static var tableAlias: String? { Element.tableAlias }
 }
 
 /// A section that lists its keys once, for both parsing and reloading.
-protocol KeyedSection: ConfigurationSection {
+package protocol KeyedSection: ConfigurationSection {
     static var keys: [SectionKey<Self>] { get }
 
     /// How a change of `key` appears in a `ReloadReport`.
@@ -42,17 +42,17 @@ protocol KeyedSection: ConfigurationSection {
 }
 
 extension KeyedSection {
-    static func reportName(of key: SectionKey<Self>) -> String {
+    package static func reportName(of key: SectionKey<Self>) -> String {
         key.change == .reload ? reportName : "\(reportName).\(key.name)"
     }
 
     /// Reads every key. The current values are the defaults.
-    mutating func read(_ section: SectionReader) {
+    package mutating func read(_ section: SectionReader) {
         for key in Self.keys { key.read(&self, section) }
         section.finish()
     }
 
-    mutating func reload(_ new: Self, report: inout ReloadReport) {
+    package mutating func reload(_ new: Self, report: inout ReloadReport) {
         for key in Self.keys {
             var changed = self
             key.copy(&changed, new)
@@ -70,17 +70,17 @@ extension KeyedSection {
 }
 
 /// One key of a `KeyedSection`: its name, the property that stores it, and when a change takes effect.
-struct SectionKey<Section> {
-    enum Change { case reload, restart }
+package struct SectionKey<Section> {
+    package enum Change { case reload, restart }
 
-    let name: String
+    package let name: String
     let change: Change
-    let read: (inout Section, SectionReader) -> Void
+    package let read: (inout Section, SectionReader) -> Void
     /// Copies the value of this key from the second section to the first.
     let copy: (inout Section, Section) -> Void
 
     /// - Parameter alias: The name that earlier releases used.
-    init<Value>(
+    package init<Value>(
         _ name: String, alias: String? = nil, _ path: WritableKeyPath<Section, Value>,
         _ kind: SettingKind<Value>, on change: Change
     ) {
@@ -90,7 +90,7 @@ struct SectionKey<Section> {
     }
 
     /// - Parameter parse: Returns the value, given the table, the name of the key and the default.
-    init<Value>(
+    package init<Value>(
         _ name: String, _ path: WritableKeyPath<Section, Value>, on change: Change,
         parse: @escaping (SectionReader, String, Value) -> Value
     ) {

@@ -3,24 +3,31 @@ import NodeTrust
 
 /// A node's own settings as they were read. Distributed settings are applied to them without reading the files again,
 /// which someone may be editing.
-struct ConfigurationSource: Sendable {
+package struct ConfigurationSource: Sendable {
     let document: ConfigurationDocument
     let file: String?
     let environment: [String: String]
+    let sections: SectionList
     var texts: ConfigurationTexts?
     var site = NodeMode.Site.absent
     /// Whether every distributable key applies, whatever the node's own settings say.
     var takesAllKeys = false
 
+    /// The root table of the files.
+    package var root: TOMLNode { document.root }
+
     /// Stands for a site whose own settings are not known. With a parent, rules may name any registry.
-    static func ofAnySite(_ text: String, file: String? = nil) throws(ConfigurationError) -> Self {
+    package static func ofAnySite(_ text: String, file: String? = nil, sections: SectionList)
+        throws(ConfigurationError) -> Self
+    {
         Self(
             document: try ConfigurationDocument(text, file: file, dropIns: []), file: file,
-            environment: ["HOME": "/", "EDGENODE_UPSTREAM_PARENT": "cluster"], takesAllKeys: true)
+            environment: ["HOME": "/", "EDGENODE_UPSTREAM_PARENT": "cluster"], sections: sections,
+            takesAllKeys: true)
     }
 
     /// - Throws: `ConfigurationError` with every error and its line.
-    func parse(_ layers: DistributedLayers = DistributedLayers()) throws(ConfigurationError)
+    package func parse(_ layers: DistributedLayers = DistributedLayers()) throws(ConfigurationError)
         -> NodeConfiguration.Parsed
     {
         try parse(layers) { _ in site }
@@ -32,30 +39,31 @@ struct ConfigurationSource: Sendable {
     ) throws(ConfigurationError) -> NodeConfiguration.Parsed {
         var document = document
         var overrides = environment
-        var reader = ConfigurationReader(document, environment: overrides)
+        var reader = ConfigurationReader(document, sections: sections, environment: overrides)
         var configuration = NodeConfiguration(reader, environment: environment)
         var source = self
         source.site = try findSite(configuration.node.dataDirectory)
         let own = configuration
         let sources = OwnSources(own, site: source.site)
         let permitted: SettingScope =
-            if takesAllKeys || own.fleet.hasUnrestrictedSettings { .unrestricted } else if sources == nil {
+            if takesAllKeys || own.provided.hasUnrestrictedSettings { .unrestricted } else if sources == nil {
                 .withoutOwnSources
             } else { .everyNode }
         var applied = AppliedLayers(layers: layers)
         var kept: [ConfigurationIssue] = []
-        if configuration.fleet.acceptsSettings, !layers.all.isEmpty {
+        if configuration.provided.acceptsSettings, !layers.all.isEmpty {
             var accepted = layers
             applied.withheld = accepted.restrict(to: permitted, protecting: sources)
             if configuration.bandwidth.rates != BandwidthSchedule() {
                 for key in SettingsLayer.limitKeys { accepted.rollouts?.values[key] = nil }
             }
             (applied.overriddenKeys, kept) = document.add(
-                accepted, names: reader.names, environment: environment)
+                accepted, names: reader.names, lists: sections.topLevelLists, environment: environment)
             for names in reader.names where accepted.rollouts?.values[names.name] != nil {
                 for variable in names.variables { overrides[variable] = nil }
             }
-            reader = ConfigurationReader(document, environment: overrides, permitted: permitted)
+            reader = ConfigurationReader(
+                document, sections: sections, environment: overrides, permitted: permitted)
             configuration = NodeConfiguration(reader, environment: environment)
         }
         let hasListen = document.root.node(at: ["node", "listen"]) != nil
@@ -65,19 +73,21 @@ struct ConfigurationSource: Sendable {
             kept += reader.issues.filter(layer.keeps)
             for variable in layer.replacedVariables { overrides[variable] = nil }
             document.add(layer.root, source: layer.source, replacing: layer.replacedVariables)
-            reader = ConfigurationReader(document, environment: overrides, permitted: permitted)
+            reader = ConfigurationReader(
+                document, sections: sections, environment: overrides, permitted: permitted)
             configuration = NodeConfiguration(reader, environment: environment)
             configuration.siteConflicts = layer.conflicts
             configuration.contentOpenedBySite = layer.content
         }
         if source.site.isClientNode {
-            let layer = ClientLayer(source.site.client, over: configuration) {
+            let layer = ClientLayer(source.site, over: configuration) {
                 document.root.node(at: $0) != nil
             }
-            kept += reader.issues.filter { ["node.listen", "fleet.trusted_keys"].contains($0.key) }
-            for variable in ClientLayer.replacedVariables { overrides[variable] = nil }
-            document.add(layer.root, source: ClientLayer.source, replacing: ClientLayer.replacedVariables)
-            reader = ConfigurationReader(document, environment: overrides, permitted: permitted)
+            kept += reader.issues.filter { layer.checkedKeys.contains($0.key) }
+            for variable in layer.replacedVariables { overrides[variable] = nil }
+            document.add(layer.root, source: ClientLayer.source, replacing: layer.replacedVariables)
+            reader = ConfigurationReader(
+                document, sections: sections, environment: overrides, permitted: permitted)
             configuration = NodeConfiguration(reader, environment: environment)
             configuration.siteConflicts = layer.conflicts
             // `registry.public` only limits the registries that a client node contacts itself.
@@ -145,7 +155,7 @@ struct ConfigurationSource: Sendable {
 
 /// Configurations are equal if their settings are, however those were written.
 extension ConfigurationSource: Equatable {
-    static func == (_: Self, _: Self) -> Bool { true }
+    package static func == (_: Self, _: Self) -> Bool { true }
 }
 
 extension NodeConfiguration {

@@ -13,10 +13,15 @@ package struct ConfigurationTexts: Codable, Sendable, Equatable {
     let environment: [String: String]
 
     /// Parses the settings with the enrollment and the distributed settings that the data directory has now. Blocks.
-    package func parse() throws(ConfigurationError) -> NodeConfiguration.Parsed {
+    package func parse(sections: SectionList = .installed) throws(ConfigurationError)
+        -> NodeConfiguration.Parsed
+    {
         try NodeConfiguration.parse(
             main, environment: environment, file: file, dropIns: dropIns.map { ($0.file, $0.text) },
-            enrollment: SiteEnrollment.readValid, client: ClientEnrollment.read
+            sections: sections,
+            enrollment: { (data: String) throws(ConfigurationError) in
+                try SiteEnrollment.readValid(in: data, sections: sections)
+            }, client: ClientEnrollment.read
         ).withSavedSettings()
     }
 }

@@ -45,7 +45,7 @@ package struct UpstreamHostSettings: Sendable, Equatable {
 }
 
 extension GoSettings: RebuiltSection {
-    static let tableName = "go"
+    package static let tableName = "go"
 
     init(_ section: SectionReader, parents: [UpstreamURL], sumdbs: [SumDBSettings]) {
         self.init()
@@ -79,6 +79,7 @@ extension GoSettings: RebuiltSection {
     }
 
     private static func readHostedModules(_ section: SectionReader) -> HostedModules? {
+        section.requireHosting()
         let modules = section.read("modules", .patterns, or: ModulePatterns())
         let push = section.read("push", .accessList, or: [.users])
         let pull = section.read("pull", .accessList, or: [])
@@ -149,7 +150,7 @@ extension GoSettings: RebuiltSection {
 
 extension UpstreamURL {
     /// The public module proxy of the Go project.
-    static let goProxy = UpstreamOrigin(scheme: .https, host: "proxy.golang.org").url
+    package static let goProxy = UpstreamOrigin(scheme: .https, host: "proxy.golang.org").url
 }
 
 extension SettingKind where Value == UpstreamList {

@@ -1,9 +1,9 @@
 import FeatureSettings
 
 extension KeepSettings: KeyedSection {
-    static let tableName = "keep"
+    package static let tableName = "keep"
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         [
             SectionKey("images", \.sources, .sources, on: .reload),
             SectionKey("kubernetes", \.watchesKubernetes, .flag, on: .reload),

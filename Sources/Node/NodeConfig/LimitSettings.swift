@@ -11,9 +11,9 @@ package struct LimitSettings: Sendable, Equatable {
 }
 
 extension LimitSettings: KeyedSection {
-    static let tableName = "limits"
+    package static let tableName = "limits"
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         let timeout = Duration.milliseconds(100)...Duration.seconds(86_400)
         return [
             SectionKey("connections", \.connections, .integer(1...1_000_000), on: .reload),

@@ -17,9 +17,9 @@ package struct LogSettings: Sendable, Equatable {
 }
 
 extension LogSettings: KeyedSection {
-    static let tableName = "log"
+    package static let tableName = "log"
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         [
             SectionKey("format", \.format, .choice, on: .restart),
             SectionKey("level", \.level, .choice, on: .reload),
@@ -32,5 +32,5 @@ extension LogSettings: KeyedSection {
         read(section)
     }
 
-    static func reportName(of key: SectionKey<Self>) -> String { "\(tableName).\(key.name)" }
+    package static func reportName(of key: SectionKey<Self>) -> String { "\(tableName).\(key.name)" }
 }

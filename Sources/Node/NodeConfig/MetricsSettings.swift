@@ -4,9 +4,9 @@ package struct MetricsSettings: Sendable, Equatable {
 }
 
 extension MetricsSettings: KeyedSection {
-    static let tableName = "metrics"
+    package static let tableName = "metrics"
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         [
             SectionKey("enabled", \.enabled, .flag, on: .reload)
         ]

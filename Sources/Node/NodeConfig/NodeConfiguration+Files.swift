@@ -19,7 +19,7 @@ extension NodeConfiguration {
         files += policy.map(\.tokenFile) + policy.flatMap { $0.requirements?.files ?? [] }
         files += registry.containerdHosts?.paths ?? []
         if audience.followsMachineRoute { files.append(MachineRoute.path(in: node.dataDirectory)) }
-        files += webhooks.map(\.secretFile)
+        files += provided.secrets.map(\.file)
         return Set(files.compactMap(\.self)).sorted()
     }
 }

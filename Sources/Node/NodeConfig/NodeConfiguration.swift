@@ -9,7 +9,7 @@ import Support
 /// The parsed and validated configuration of a node.
 ///
 /// Each section is a type that defines its defaults, parses itself and declares how a reload treats it.
-/// `cluster.example.toml` documents every key.
+/// Hosting and the fleet add theirs as `AddedSection`s. `cluster.example.toml` documents every key.
 package struct NodeConfiguration: Sendable, Equatable {
     package var node: NodeSettings
     package var https = TLSSection()
@@ -20,13 +20,11 @@ package struct NodeConfiguration: Sendable, Equatable {
     }
     package var limits = LimitSettings()
     package var store = StoreSettings()
-    package var bucket = BucketSettings()
     package var aws = AWSSettings()
     package var upstream = UpstreamSettings() { didSet { resolveMode(site: mode.site) } }
     package var bandwidth = BandwidthSettings()
     package var warm: [WarmSettings] = []
     package var keep = KeepSettings()
-    package var fleet = FleetSettings()
     package var go = GoSettings()
     package var sumdbs = [SumDBSettings.public]
     package var registry = RegistrySettings()
@@ -34,11 +32,10 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var access = AccessSection()
     package var policy: [PolicyEntry] = []
     package var vulndb = VulnDBSettings()
-    package var webhooks: [WebhookEndpoint] = []
-    package var `import` = ImportSettings()
     package var log = LogSettings()
     package var audit = AuditSettings()
     package var metrics = MetricsSettings()
+    var added = AddedValues()
     /// The registry and module names learned from parents and peers at run time.
     package var inherited = NameTable()
     package var distributed = AppliedLayers()
@@ -112,12 +109,13 @@ extension NodeConfiguration {
     /// - Parameters:
     ///   - file: The path of the document, used only in messages.
     ///   - dropIns: More documents, which take precedence in their order.
+    ///   - sections: The added sections. The configuration keeps them for when it is parsed again.
     ///   - enrollment: Returns the enrollment in a data directory, which provides the site's layer.
     ///   - client: The same for the enrollment of a client node, which takes precedence.
     /// - Throws: `ConfigurationError` with every error and its line.
     package static func parse(
         _ text: String, environment: [String: String], file: String? = nil,
-        dropIns: [(file: String, text: String)] = [],
+        dropIns: [(file: String, text: String)] = [], sections: SectionList = .installed,
         enrollment: (String) throws(ConfigurationError) -> SiteEnrollment? = { _ in nil },
         client: (String) throws(ConfigurationError) -> ClientEnrollment? = { _ in nil }
     ) throws(ConfigurationError) -> Parsed {
@@ -126,7 +124,7 @@ extension NodeConfiguration {
             environment: environment)
         let source = ConfigurationSource(
             document: try ConfigurationDocument(text, file: file, dropIns: dropIns), file: file,
-            environment: environment, texts: texts)
+            environment: environment, sections: sections, texts: texts)
         return try source.parse(DistributedLayers()) {
             (data: String) throws(ConfigurationError) -> NodeMode.Site in
             do throws(ConfigurationError) {
@@ -140,11 +138,6 @@ extension NodeConfiguration {
         }
     }
 
-    /// The sections that are arrays of tables.
-    static let topLevelLists = [
-        WarmSettings.tableName, SumDBSettings.tableName, PolicyEntry.tableName, WebhookEndpoint.tableName,
-    ]
-
     /// Reads the sections in dependency order: a section is validated against earlier ones.
     init(_ reader: ConfigurationReader, environment: [String: String]) {
         node = NodeSettings(reader.section(NodeSettings.self), environment: environment)
@@ -156,15 +149,13 @@ extension NodeConfiguration {
         bandwidth = BandwidthSettings(reader.section(BandwidthSettings.self))
         warm = WarmSettings.read(reader.list(WarmSettings.self))
         keep = KeepSettings(reader.section(KeepSettings.self), environment: environment)
-        fleet = FleetSettings(reader.section(FleetSettings.self), isMetered: bandwidth.isMetered)
+        readAddedSections(at: .site, reader, environment: environment)
         sumdbs = SumDBSettings.read(reader.list(SumDBSettings.self))
         go = GoSettings(reader.section(GoSettings.self), parents: upstream.parents, sumdbs: sumdbs)
         registry = RegistrySettings(
             reader.section(RegistrySettings.self), hasParents: !upstream.parents.isEmpty,
             isMetered: bandwidth.isMetered)
-        bucket = BucketSettings(
-            reader.section(BucketSettings.self), hostsContent: !registry.hosted.isEmpty || !go.hosted.isEmpty,
-            environment: environment)
+        readAddedSections(at: .storage, reader, environment: environment)
         aws = AWSSettings(reader.section(AWSSettings.self), environment: environment)
         cluster = ClusterSettings(
             reader.section(ClusterSettings.self), api: keep.kubernetes, environment: environment)
@@ -173,8 +164,7 @@ extension NodeConfiguration {
         vulndb = VulnDBSettings(reader.section(VulnDBSettings.self))
         policy = PolicyEntry.read(
             reader.list(PolicyEntry.self), registry: registry, hasDatabase: vulndb.enabled)
-        webhooks = WebhookEndpoint.read(reader.list(WebhookEndpoint.self), registry: registry)
-        `import` = ImportSettings(reader.section(ImportSettings.self))
+        readAddedSections(at: .content, reader, environment: environment)
         log = LogSettings(reader.section(LogSettings.self))
         audit = AuditSettings(reader.section(AuditSettings.self))
         metrics = MetricsSettings(reader.section(MetricsSettings.self))
@@ -192,12 +182,12 @@ extension NodeConfiguration {
         reload(\.node)
         reload(\.limits)
         reload(\.store)
-        reload(\.bucket)
+        next.added.reload(added, at: .storage, report: &report)
         reload(\.aws)
         reload(\.bandwidth)
         reload(\.warm)
         reload(\.keep)
-        reload(\.fleet)
+        next.added.reload(added, at: .site, report: &report)
         reload(\.access)
         reload(\.policy)
         reload(\.vulndb)
@@ -205,8 +195,7 @@ extension NodeConfiguration {
         reload(\.upstream)
         reload(\.go)
         reload(\.sumdbs)
-        reload(\.webhooks)
-        reload(\.import)
+        next.added.reload(added, at: .content, report: &report)
         reload(\.metrics)
         reload(\.cluster)
         reload(\.log)

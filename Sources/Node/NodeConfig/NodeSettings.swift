@@ -21,9 +21,9 @@ package struct NodeSettings: Sendable, Equatable {
 }
 
 extension NodeSettings: KeyedSection {
-    static let tableName = "node"
+    package static let tableName = "node"
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         [
             SectionKey("name", \.name, .string, on: .restart),
             SectionKey("data_dir", \.dataDirectory, on: .restart) { section, key, fallback in

@@ -15,7 +15,7 @@ struct OwnSources {
     /// Returns nil if the node has no such sources, or leaves them to the head office.
     /// - Parameter own: the configuration without the distributed settings and the site's layer.
     init?(_ own: NodeConfiguration, site: NodeMode.Site) {
-        guard own.hasOwnSources || own.hasOwnCredentials, !own.fleet.hasUnrestrictedSettings else {
+        guard own.hasOwnSources || own.hasOwnCredentials, !own.provided.hasUnrestrictedSettings else {
             return nil
         }
         // Without a module proxy of its own, the other modules of `go.private` come from the head office.
@@ -89,7 +89,7 @@ extension NodeConfiguration {
 
     /// Whether clients can add private content, by a push or with their own credentials. Distributed settings have no
     /// other private source, because they cannot use the node's credentials.
-    var storesContentOfClients: Bool {
+    package var storesContentOfClients: Bool {
         hostsContent
             || registry.entries.contains {
                 $0.upstream.push != nil || $0.hasOwnWay && $0.upstream.passesCredentials
@@ -99,7 +99,7 @@ extension NodeConfiguration {
     /// Whether the node has credentials besides those of `hasOwnSources` and its proxy's, or uses those of its machine.
     fileprivate var hasOwnCredentials: Bool {
         registry.dockerConfig != nil || registry.containerdHostsDirectory != nil || keep.watchesKubernetes
-            || keep.reusesCredentials || bucket.location != nil || !webhooks.isEmpty
+            || keep.reusesCredentials || provided.hasBucket || !provided.secrets.isEmpty
             || !access.identity.providers.isEmpty || policy.contains { $0.tokenFile != nil }
             || vulndb.url?.query != nil || aws.accessKeyID != nil || aws.roleARN != nil
             || aws.metadataURL != nil

@@ -7,7 +7,7 @@ import Routing
 ///
 /// Each function returns the reason and a remedy, or nil if the pattern can match. Regular expressions are
 /// always assumed to be able to match.
-struct PatternChecks {
+package struct PatternChecks {
     /// The node's registries, plus the public ones even if they are disabled.
     private let registries: [RegistryUpstream]
     private let publicNames = PublicRegistries.all.map(\.upstream.host.text)
@@ -50,7 +50,7 @@ struct PatternChecks {
     // MARK: modules
 
     /// Checks a pattern for module paths.
-    static func complaint(ofModules pattern: String) -> String? {
+    package static func complaint(ofModules pattern: String) -> String? {
         if pattern.hasPrefix("re:") { return nil }
         if let scheme = pattern.firstRange(of: "://") {
             return "a module path has no URL scheme; use \"\(pattern[scheme.upperBound...])\""

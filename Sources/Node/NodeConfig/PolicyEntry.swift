@@ -13,7 +13,7 @@ package struct PolicyEntry: Sendable, Equatable {
 }
 
 extension PolicyEntry: RebuiltSection {
-    static let tableName = "policy"
+    package static let tableName = "policy"
 
     private enum Verb: String, CaseIterable { case allow, deny }
 

@@ -51,6 +51,7 @@ extension RegistryEntry {
             "pass_credentials", .flag, or: upstream.passesCredentials)
         let pushers = section.read("push", .accessList, or: [])
         upstream.push = pushers.isEmpty && !section.has("push") ? upstream.push : pushers
+        if section.has("push") { section.requireHosting(for: "push") }
         upstream.freshFor = section.read(
             "fresh_for", SettingKind.duration(.zero...Duration.decade).map(Optional.some), or: freshFor)
         upstream.freshness = readFreshness(section)

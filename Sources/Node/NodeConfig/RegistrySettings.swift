@@ -37,7 +37,7 @@ package struct RegistrySettings: Sendable, Equatable {
 }
 
 extension RegistrySettings: RebuiltSection {
-    static let tableName = "registry"
+    package static let tableName = "registry"
 
     init(_ section: SectionReader, hasParents: Bool, isMetered: Bool) {
         self.init()
@@ -148,6 +148,7 @@ extension RegistrySettings: RebuiltSection {
     }
 
     private func readHostedEntry(_ section: SectionReader) -> HostedRegistry? {
+        section.requireHosting()
         let name = section.read("name", .registryHost, or: nil)
         var hosted = HostedRegistry(host: name ?? .dockerHub)
         hosted.push = section.read("push", .accessList, or: hosted.push)

@@ -1,7 +1,7 @@
 /// Reads one table of the document.
 ///
 /// Callers use the standard name of a key. Messages use the name that the user wrote, which may be an alias.
-final class SectionReader {
+package final class SectionReader {
     /// Where a key was set, and its full name as written there.
     private struct Origin {
         var source: ConfigurationIssue.Source
@@ -46,7 +46,9 @@ final class SectionReader {
     ///
     /// An invalid value is reported and replaced with `fallback`, so that one run finds every error.
     /// - Parameter alias: The name that earlier releases used. It is still accepted, without a warning.
-    func read<Value>(_ key: String, alias: String? = nil, _ kind: SettingKind<Value>, or fallback: Value)
+    package func read<Value>(
+        _ key: String, alias: String? = nil, _ kind: SettingKind<Value>, or fallback: Value
+    )
         -> Value
     {
         known.add(key, alias: alias)
@@ -113,7 +115,7 @@ final class SectionReader {
     }
 
     /// Whether `key` was set, even to an invalid value. Call it after `read`.
-    func has(_ key: String) -> Bool { origins[key] != nil }
+    package func has(_ key: String) -> Bool { origins[key] != nil }
 
     /// The tables of a nested array of tables, such as `[[go.upstream]]`.
     func list(_ key: String) -> [SectionReader] {
@@ -150,13 +152,21 @@ final class SectionReader {
     }
 
     /// Reports an error at the line or variable that set `key`, or else at the table's header.
-    func refuse(_ key: String, _ message: String) {
+    package func refuse(_ key: String, _ message: String) {
         let origin = origin(of: key)
         reader.report(origin.source, origin.key, message)
     }
 
+    /// Reports an error unless the program can accept pushes.
+    /// - Parameter key: the key that needs them; nil for the whole table.
+    func requireHosting(for key: String? = nil) {
+        guard !reader.addedSections.enablesHosting else { return }
+        let place = key.map { origin(of: $0) } ?? Origin(source: header, key: name)
+        reader.report(place.source, place.key, "needs hosting, which this program was built without")
+    }
+
     /// Reports a warning about `key`. The value is still accepted.
-    func warn(_ key: String, _ message: String) {
+    package func warn(_ key: String, _ message: String) {
         let origin = origin(of: key)
         reader.warn(origin.source, origin.key, message)
     }
@@ -174,5 +184,5 @@ final class SectionReader {
     }
 
     /// Marks the table as completely read. The remaining keys are unknown.
-    func finish() { reader.finished(name, unread, known: known) }
+    package func finish() { reader.finished(name, unread, known: known) }
 }

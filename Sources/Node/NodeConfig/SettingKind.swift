@@ -2,18 +2,18 @@
 package struct InvalidSetting: Error {
     package var message: String
 
-    init(_ message: String) { self.message = message }
+    package init(_ message: String) { self.message = message }
 }
 
 /// The type of a setting: how to parse it from the document and from an environment variable.
-struct SettingKind<Value> {
+package struct SettingKind<Value> {
     /// Parses a TOML value.
     var read: (TOMLNode.Value) throws(InvalidSetting) -> Value
     /// Converts the text of an environment variable to a TOML value.
-    var node: (String) -> TOMLNode.Value = { .string($0) }
+    package var node: (String) -> TOMLNode.Value = { .string($0) }
 
     /// Adds a conversion or validation step.
-    func map<Other>(_ step: @escaping (Value) throws(InvalidSetting) -> Other) -> SettingKind<Other> {
+    package func map<Other>(_ step: @escaping (Value) throws(InvalidSetting) -> Other) -> SettingKind<Other> {
         SettingKind<Other>(
             read: { [read] (value: TOMLNode.Value) throws(InvalidSetting) -> Other in
                 try step(try read(value))
@@ -23,7 +23,7 @@ struct SettingKind<Value> {
 
     /// A list of strings of this kind. A single string is a list of one.
     /// - Parameter refusal: The error message for an empty list; nil allows an empty list.
-    func list(orNone refusal: String? = nil) -> SettingKind<[Value]> {
+    package func list(orNone refusal: String? = nil) -> SettingKind<[Value]> {
         SettingKind<[String]>.strings.map {
             [read] (texts: [String]) throws(InvalidSetting) -> [Value] in
             if let refusal, texts.isEmpty { throw InvalidSetting(refusal) }
@@ -35,7 +35,7 @@ struct SettingKind<Value> {
 }
 
 extension SettingKind where Value == String {
-    static var string: SettingKind {
+    package static var string: SettingKind {
         SettingKind { (value: TOMLNode.Value) throws(InvalidSetting) -> String in
             guard case .string(let text) = value else {
                 throw InvalidSetting("must be a string in quotes, not \(value.kind)")
@@ -76,7 +76,7 @@ extension SettingKind where Value == [String] {
 
     /// A list of strings. A single string is a list of one. In an environment variable, commas separate the
     /// elements.
-    static var strings: SettingKind {
+    package static var strings: SettingKind {
         SettingKind(
             read: { (value: TOMLNode.Value) throws(InvalidSetting) -> [String] in
                 if case .string(let text) = value { return [text] }
@@ -103,7 +103,7 @@ extension SettingKind where Value == [String] {
 }
 
 extension SettingKind where Value == Bool {
-    static var flag: SettingKind {
+    package static var flag: SettingKind {
         SettingKind(
             read: { (value: TOMLNode.Value) throws(InvalidSetting) -> Bool in
                 guard case .flag(let flag) = value else { throw InvalidSetting("must be true or false") }
@@ -114,7 +114,7 @@ extension SettingKind where Value == Bool {
 }
 
 extension SettingKind where Value == Int {
-    static func integer(_ range: ClosedRange<Int>) -> SettingKind {
+    package static func integer(_ range: ClosedRange<Int>) -> SettingKind {
         SettingKind(
             read: { (value: TOMLNode.Value) throws(InvalidSetting) -> Int in
                 guard case .integer(let number) = value else {
@@ -174,9 +174,9 @@ extension SettingKind where Value == Int64 {
 
 extension SettingKind where Value == Duration {
     /// A duration from zero to ten years.
-    static var anyDuration: SettingKind { duration(.zero...Duration.decade) }
+    package static var anyDuration: SettingKind { duration(.zero...Duration.decade) }
 
-    static func duration(_ range: ClosedRange<Duration>) -> SettingKind {
+    package static func duration(_ range: ClosedRange<Duration>) -> SettingKind {
         SettingKind { (value: TOMLNode.Value) throws(InvalidSetting) -> Duration in
             let span: Duration
             switch value {
@@ -202,7 +202,7 @@ extension SettingKind where Value == Duration {
 
 extension SettingKind where Value: RawRepresentable & CaseIterable, Value.RawValue == String {
     /// One of the cases of an enumeration.
-    static var choice: SettingKind {
+    package static var choice: SettingKind {
         SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> Value in
             guard let value = Value(rawValue: text) else {
                 let words = Value.allCases.map { "\"\($0.rawValue)\"" }

@@ -1,7 +1,7 @@
 /// The names under which the parser accepts a key or a table.
 package struct SettingNames: Encodable, Sendable {
     /// How a value is written outside a TOML document.
-    enum Form: String, Encodable, Sendable {
+    package enum Form: String, Encodable, Sendable {
         case string
         /// Strings that commas separate.
         case list
@@ -18,14 +18,14 @@ package struct SettingNames: Encodable, Sendable {
     }
 
     /// The full standard name, such as `store.deduplicate_after`.
-    let name: String
+    package let name: String
     /// The former name of the last component, such as `fold_after`.
-    let alias: String?
+    package let alias: String?
     /// The environment variables that override the key, the standard one first.
     let variables: [String]
     let isTable: Bool
     let scope: SettingScope
-    let form: Form
+    package let form: Form
 
     init(
         name: String, alias: String? = nil, variables: [String] = [], isTable: Bool = false,

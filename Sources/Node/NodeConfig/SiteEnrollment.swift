@@ -84,16 +84,19 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
     }
 
     /// Like `read`, but an enrollment that yields invalid settings counts as corrupt too.
-    static func readValid(in dataDirectory: String) throws(ConfigurationError) -> SiteEnrollment? {
+    static func readValid(in dataDirectory: String, sections: SectionList) throws(ConfigurationError)
+        -> SiteEnrollment?
+    {
         let found = try read(in: dataDirectory)
-        do { try found?.validate() } catch { throw corruption(in: dataDirectory) }
+        do { try found?.validate(sections: sections) } catch { throw corruption(in: dataDirectory) }
         return found
     }
 
     /// Throws if no node could start with the settings of this enrollment.
-    package func validate() throws(ConfigurationError) {
+    package func validate(sections: SectionList = .installed) throws(ConfigurationError) {
         let environment = ["HOME": "/", "EDGENODE_NODE_LISTEN": "127.0.0.1:0"]
-        _ = try NodeConfiguration.parse("", environment: environment, enrollment: { _ in self })
+        _ = try NodeConfiguration.parse(
+            "", environment: environment, sections: sections, enrollment: { _ in self })
     }
 
     static func corruption(in dataDirectory: String) -> ConfigurationError {

@@ -20,8 +20,7 @@ struct SiteLayer {
     private var parents: [String]?
     private var caFiles: [String]?
     private var loginFile: String?
-    private var site: SiteRecord?
-    private var trustedKeys: [String]?
+    private let added: SectionLayers
     private var secretFile: String?
     private var members: [Member] = []
     /// The content that clients in private networks get without a login.
@@ -37,6 +36,7 @@ struct SiteLayer {
         _ state: NodeMode.Site, over explicit: NodeConfiguration, own: NodeConfiguration,
         sources: OwnSources?, hasListen: Bool
     ) {
+        added = SectionLayers(for: state, over: explicit)
         switch state {
         case .absent, .client, .corruptClient: return nil
         case .corrupt:
@@ -48,7 +48,7 @@ struct SiteLayer {
             source = "the site's profile"
             let files = SiteEnrollment.Files(dataDirectory: explicit.node.dataDirectory)
             addParents(enrollment, files, over: explicit.upstream)
-            addFleet(enrollment.profile, over: explicit.fleet)
+            conflicts += added.conflicts
             let hasOwnSources = own.hasOwnSources || explicit.storesContentOfClients
             addCluster(enrollment, files, over: explicit, hasOwnSources: hasOwnSources)
             content = hasOwnSources ? enrollment.profile.hostedContent : ["*"]
@@ -75,32 +75,30 @@ struct SiteLayer {
         let rules: [TOMLNode.Value?] =
             content.isEmpty
             ? [] : rule.flatMap { sources?.limiting(TOMLNode(value: $0)) }?.map(\.value) ?? [rule]
-        return .table(of: [
+        let first: KeyValuePairs<String, TOMLNode.Value?> = [
             "node": .table(of: ["listen": .strings(listen.map { ["\($0)"] })]),
             "upstream": .table(of: [
                 "parent": .strings(parents), "ca_files": .strings(caFiles),
                 "parent_token_file": loginFile.map { .string($0) },
             ]),
-            "fleet": .table(of: [
-                "site": site.map { .string($0.name) }, "labels": .strings(site?.labels),
-                "trusted_keys": .strings(trustedKeys),
-            ]),
+        ]
+        let last: KeyValuePairs<String, TOMLNode.Value?> = [
             "cluster": .table(of: [
                 "secret_file": secretFile.map { .string($0) }, "member": .tables(memberTables),
             ]),
             "access": .table(of: ["rule": .tables(rules)]),
-        ])
+        ]
+        return .table(inOrder: Array(first) + added.tables + Array(last))
     }
 
     /// The environment variables that do not override this layer, because it already includes or replaces their values.
     var replacedVariables: [String] {
-        (site == nil ? [] : ["EDGENODE_FLEET_SITE", "EDGENODE_FLEET_LABELS", "EDGENODE_FLEET_TRUSTED_KEYS"])
-            + (caFiles == nil ? [] : ["EDGENODE_UPSTREAM_CA_FILES"])
+        added.replacedVariables + (caFiles == nil ? [] : ["EDGENODE_UPSTREAM_CA_FILES"])
     }
 
     /// Whether an error in the explicit settings counts even though this layer replaces the invalid value.
     func keeps(_ issue: ConfigurationIssue) -> Bool {
-        ["upstream.parent", "upstream.ca_files", "fleet.trusted_keys"].contains(issue.key)
+        (["upstream.parent", "upstream.ca_files"] + added.checkedKeys).contains(issue.key)
             || replacedVariables.contains { issue.source == .environment($0) }
     }
 
@@ -147,18 +145,6 @@ struct SiteLayer {
         } else {
             loginFile = files.login
         }
-    }
-
-    private mutating func addFleet(_ profile: SiteProfile, over fleet: FleetSettings) {
-        site = profile.site
-        trustedKeys = Set(fleet.trustedKeys.map(\.description) + profile.signers).sorted()
-        if !fleet.site.isEmpty, fleet.site != profile.site.name {
-            conflicts.append(Problem(.siteSettingIgnored, subject: "fleet.site"))
-        }
-        if !Set(fleet.labels).isSubset(of: profile.site.labels) {
-            conflicts.append(Problem(.siteSettingIgnored, subject: "fleet.labels"))
-        }
-        if !fleet.reports { conflicts.append(Problem(.siteReportsDisabled)) }
     }
 
     private mutating func addCluster(

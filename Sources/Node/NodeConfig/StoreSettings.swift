@@ -40,9 +40,9 @@ package struct StoreSettings: Sendable, Equatable {
 }
 
 extension StoreSettings: KeyedSection {
-    static let tableName = "store"
+    package static let tableName = "store"
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         [
             SectionKey("capacity", \.capacity, .size(), on: .reload),
             SectionKey("high_water", \.highWater, .fraction, on: .reload),

@@ -30,7 +30,7 @@ package struct SumDBSettings: Sendable, Equatable {
 }
 
 extension SumDBSettings: RebuiltSection {
-    static let tableName = "sumdb"
+    package static let tableName = "sumdb"
 
     /// The listed databases replace the public one, which is the default if the file has no `sumdb` key.
     static func read(_ sections: [SectionReader]?) -> [SumDBSettings] {

@@ -3,7 +3,7 @@ import HTTPFront
 
 /// The `[tls]` section.
 package struct TLSSection: ConfigurationSection, Sendable {
-    static let tableName = "tls"
+    package static let tableName = "tls"
 
     /// The operator's own certificate; nil if the node has none, or one of the built-in CA.
     var files: TLSSettings?
@@ -14,7 +14,7 @@ package struct TLSSection: ConfigurationSection, Sendable {
     package var clientCAFile: String?
 
     /// Turning the operator's certificate on or off requires a restart. Anything else applies at once.
-    mutating func reload(_ new: Self, report: inout ReloadReport) {
+    package mutating func reload(_ new: Self, report: inout ReloadReport) {
         if (files == nil) != (new.files == nil) {
             report.needRestart.append(Self.reportName)
         } else if self != new {

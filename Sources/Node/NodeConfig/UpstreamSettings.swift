@@ -74,7 +74,7 @@ package struct UpstreamSettings: Sendable, Equatable {
 }
 
 extension UpstreamSettings: RebuiltSection {
-    static let tableName = "upstream"
+    package static let tableName = "upstream"
 
     init(_ section: SectionReader, node: NodeSettings, environment: [String: String]) {
         self.init()

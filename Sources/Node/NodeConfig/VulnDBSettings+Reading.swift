@@ -1,9 +1,9 @@
 import FeatureSettings
 
 extension VulnDBSettings: KeyedSection {
-    static let tableName = "vulndb"
+    package static let tableName = "vulndb"
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         [
             SectionKey("enabled", \.enabled, .flag, on: .reload),
             SectionKey("url", \.url, .webhook, on: .reload),

@@ -16,7 +16,7 @@ package struct WarmSettings: Sendable, Equatable {
 }
 
 extension WarmSettings: RebuiltSection {
-    static let tableName = "warm"
+    package static let tableName = "warm"
 
     static func read(_ tables: [SectionReader]?) -> [WarmSettings] {
         var warm: [WarmSettings] = []
@@ -95,7 +95,7 @@ extension SettingKind where Value == [Platform] {
 }
 
 extension SettingKind where Value == Platform {
-    static var platform: SettingKind {
+    package static var platform: SettingKind {
         SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> Platform in
             guard let platform = Platform(parsing: text) else {
                 throw InvalidSetting(

@@ -1,5 +1,6 @@
 import Access
 import EdgeNode
+import FleetConfig
 import NodeConfig
 import NodeEnvironment
 import Support
@@ -25,7 +26,7 @@ struct AccessConfigurationTests {
         """
 
     private func parse(_ text: String) throws -> NodeConfiguration {
-        try NodeConfiguration.parse(text, environment: ["HOME": "/h"]).configuration
+        try NodeConfiguration.parse(text, environment: ["HOME": "/h"], sections: .ofSite).configuration
     }
 
     @Test func hasNoRulesByDefault() throws {

@@ -1,4 +1,5 @@
 import EdgeNode
+import FleetConfig
 import Foundation
 import NodeConfig
 import Testing
@@ -20,7 +21,7 @@ struct DocumentedConfigurationTests {
             let users =
                 block.contains("[access]") ? "" : "[access]\ncredentials_file = \"/etc/credentials\"\n"
             #expect(throws: Never.self, "\(block)") {
-                try NodeConfiguration.parse(users + block, environment: ["HOME": "/h"])
+                try NodeConfiguration.parse(users + block, environment: ["HOME": "/h"], sections: .ofSite)
             }
         }
     }

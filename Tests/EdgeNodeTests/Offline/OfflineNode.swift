@@ -1,6 +1,7 @@
 import Bundles
 import ChunkStore
 import EdgeNode
+import FleetConfig
 import Foundation
 import Gossip
 import HTTPFront
@@ -31,7 +32,8 @@ final class OfflineNode: Sendable {
         folder = try given ?? TemporaryDirectory()
         let keys = keys.map { "\"\($0)\"" }.joined(separator: ", ")
         let text = settings + "\n[import]\ntrusted_keys = [\(keys)]\n[node]\ndata_dir = \"\(folder.path)\"\n"
-        let configuration = try NodeConfiguration.parse(text, environment: [:]).configuration
+        let configuration = try NodeConfiguration.parse(text, environment: [:], sections: .ofSite)
+            .configuration
         let key = try NodeKeyFile.loadOrCreate(at: folder.path + "/node.key")
         var settings = configuration.storeConfiguration
         settings.maintenance.isEnabled = false

@@ -1,4 +1,5 @@
 import EdgeNode
+import FleetConfig
 import Foundation
 import NodeCluster
 import StatusReport
@@ -25,9 +26,10 @@ struct SurfaceTests {
     func keepsConfigurationKeysAndDefaults(release: Release) async throws {
         let example = try release.read("cluster.example.toml")
         let environment = ["HOME": "/h"]
-        let defaults = try NodeConfiguration.parse(example, environment: environment)
+        let defaults = try NodeConfiguration.parse(example, environment: environment, sections: .ofSite)
         // The one default that has changed gave wrong results. The changelog names this line, which restores it.
-        let none = try NodeConfiguration.parse("[registry]\nfresh_for = \"5m\"", environment: environment)
+        let none = try NodeConfiguration.parse(
+            "[registry]\nfresh_for = \"5m\"", environment: environment, sections: .ofSite)
         #expect(
             defaults.configuration == none.configuration,
             "a default is another one. \(Surface(release).advice)")

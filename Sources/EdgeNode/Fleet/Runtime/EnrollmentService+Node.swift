@@ -1,4 +1,5 @@
 import Access
+import FleetConfig  // keep
 import FleetHeadOffice
 import Gossip
 import NodeConfig

@@ -1,5 +1,5 @@
+import FleetConfig
 import FleetHeadOffice
-import FleetModel
 import FleetPlan
 import FleetSite
 import FleetSiteJoin
@@ -13,6 +13,8 @@ import PullThrough
 /// The fleet: head offices, enrolled sites and rollouts.
 package struct FleetFeature: Feature {
     private struct KeptState: Codable, Sendable { var settings: SettingsPlan? }
+
+    package static var sections: [any AddedSection.Type] { [FleetSettings.self] }
 
     private let settings: SettingsStore
     private let output: LogOutput

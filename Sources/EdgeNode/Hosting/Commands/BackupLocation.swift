@@ -1,5 +1,6 @@
 import Backup
 import BucketStore
+import HostingConfig  // keep
 import Logging
 import NodeConfig
 import NodeEnvironment

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Bundles
 import Glibc
+import HostingConfig  // keep
 import NodeConfig
 import NodeEnvironment
 import Support

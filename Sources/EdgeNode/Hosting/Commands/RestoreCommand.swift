@@ -4,6 +4,7 @@ import FleetHeadOffice
 import FoundationEssentials
 import Glibc
 import Hosting
+import HostingConfig  // keep
 import NodeCluster
 import NodeConfig
 import NodeEnvironment

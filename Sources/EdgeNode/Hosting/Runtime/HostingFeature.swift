@@ -1,7 +1,11 @@
+import HostingConfig
+import NodeConfig
 import NodeLogging
 
 /// Hosting: pushed images and published modules, with their replication, bundles and backups.
 package struct HostingFeature: Feature {
+    package static var sections: [any AddedSection.Type] { HostingSections.all }
+
     package static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)? {
         try await HostedStore(store)
     }

@@ -1,6 +1,7 @@
 import Access
 import Bandwidth
 import DeltaTransfer
+import FleetConfig
 import FleetModel
 import FleetPack
 import FleetPlan

@@ -1,3 +1,4 @@
+import FleetConfig
 import FleetPlan
 import NodeConfig
 

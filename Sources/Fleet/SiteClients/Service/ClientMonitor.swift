@@ -1,4 +1,5 @@
 import Access
+import FleetConfig
 import FleetModel
 import Glibc
 import HTTPFront

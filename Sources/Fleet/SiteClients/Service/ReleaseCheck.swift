@@ -1,6 +1,7 @@
 import Access
 import AsyncHTTPClient
 import ChunkStore
+import FleetConfig
 import FleetModel
 import HTTPFront
 import NIOCore

@@ -9,7 +9,6 @@ import Routing
 import Sigstore
 import Support
 import Upstream
-import Webhooks
 
 /// The secrets that the configuration keeps in separate files, such as the credentials for upstreams and the
 /// outbound proxy.
@@ -27,8 +26,8 @@ package struct NodeSecrets: Sendable {
     package var policy: [PolicyRule] = []
     /// For each rule of the policy, whose signatures it requires.
     package var signers: [Signers?] = []
-    /// The signing secrets of the `[[webhook]]` tables, by name.
-    package var webhooks: [String: WebhookSecret] = [:]
+    /// The secrets of the added sections, by `SectionSecret.name`.
+    package var added: [String: any Sendable] = [:]
 
     /// Reads every file that the configuration refers to.
     /// - Throws: `CommandFailure` naming the key, the file and the remedy.
@@ -45,7 +44,7 @@ package struct NodeSecrets: Sendable {
         for entry in configuration.policy {
             secrets.signers.append(try entry.requirements?.readSigners())
         }
-        for webhook in configuration.webhooks { secrets.webhooks[webhook.name] = try secret(of: webhook) }
+        for secret in configuration.provided.secrets { secrets.added[secret.name] = try value(of: secret) }
         secrets.proxies = try proxies(configuration.upstream.forOwnSources)
         if configuration.upstream.separatesHeadOffice {
             secrets.parentProxies = try proxies(configuration.upstream)
@@ -85,10 +84,17 @@ package struct NodeSecrets: Sendable {
         for provider in configuration.access.identity.providers { look(provider.checkFiles) }
         look { () throws(CommandFailure) in _ = try proxies(configuration.upstream) }
         look { () throws(CommandFailure) in try check(configuration.aws) }
-        for webhook in configuration.webhooks {
-            look { () throws(CommandFailure) in _ = try secret(of: webhook) }
+        for secret in configuration.provided.secrets {
+            look { () throws(CommandFailure) in _ = try value(of: secret) }
         }
         return found
+    }
+
+    private static func value(of secret: SectionSecret) throws(CommandFailure) -> any Sendable {
+        let text = try token(in: secret.file, key: secret.key)
+        do throws(InvalidSetting) { return try secret.parse(text) } catch {
+            throw CommandFailure(.configuration, "\(secret.key): \(secret.file): \(error.message)")
+        }
     }
 
     /// Checks the secret key's file, which is read again when it is needed.

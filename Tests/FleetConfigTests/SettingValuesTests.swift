@@ -1,3 +1,4 @@
+import FleetConfig
 import NodeConfig
 import Testing
 

@@ -1,3 +1,4 @@
+import NodeConfig
 import Support
 
 /// Converts an operator's input to the values of a `SettingsLayer`: standard keys, each with one line of inline TOML.
@@ -5,7 +6,7 @@ import Support
 package enum SettingValues {
     /// Every top-level table and every key of one, including those that a head office cannot distribute.
     private static let names: [SettingNames] =
-        (try? NodeConfiguration.parse("", environment: ["HOME": "/"]).names) ?? []
+        (try? NodeConfiguration.parse("", environment: ["HOME": "/"], sections: .ofSite).names) ?? []
 
     /// Returns the values of a TOML document.
     package static func parse(document text: String) throws(ConfigurationIssue) -> [String: String] {
@@ -56,7 +57,7 @@ package enum SettingValues {
     }
 
     private static func isArrayOfTables(_ section: String) -> Bool {
-        NodeConfiguration.topLevelLists.contains(section)
+        SectionList.ofSite.topLevelLists.contains(section)
     }
 
     private static func setting(_ written: String) throws(ConfigurationIssue) -> SettingNames {
@@ -123,7 +124,7 @@ package enum SettingValues {
 
     private static func inline(_ value: TOMLNode.Value, of key: String) throws(ConfigurationIssue) -> String {
         guard !hasDate(value) else { throw issue(key, "write dates and times in quotes") }
-        return ConfigurationDocument.text(of: value)
+        return value.inlineText
     }
 
     private static func hasDate(_ value: TOMLNode.Value) -> Bool {

@@ -1,13 +1,50 @@
 import FeatureSettings
 import Gossip
+import NodeConfig
+import NodeEnvironment
 import Support
 import Upstream
+import Webhooks
 
 /// The `[[webhook]]` tables.
-extension WebhookEndpoint: RebuiltSection {
+struct WebhookSettings: AddedSection, RebuiltSection {
     static let tableName = "webhook"
+    static let position = SectionPosition.content
+    static let isList = true
 
-    static func read(_ sections: [SectionReader]?, registry: RegistrySettings) -> [WebhookEndpoint] {
+    var endpoints: [WebhookEndpoint] = []
+
+    init() {}
+
+    init(
+        reading reader: ConfigurationReader, after earlier: NodeConfiguration, environment _: [String: String]
+    ) {
+        endpoints = WebhookEndpoint.read(reader.list(Self.self), registry: earlier.registry)
+    }
+
+    func provide(_ values: inout ProvidedValues) {
+        values.secrets += endpoints.map {
+            SectionSecret(name: $0.name, key: "webhook.secret_file", file: $0.secretFile, parse: Self.secret)
+        }
+    }
+
+    private static func secret(_ text: String) throws(InvalidSetting) -> any Sendable {
+        do throws(WebhookSecret.Invalid) { return try WebhookSecret(parsing: text) } catch {
+            throw InvalidSetting(
+                "\(error); generate a secret with: echo whsec_$(head -c 32 /dev/urandom | base64)")
+        }
+    }
+}
+
+extension NodeSecrets {
+    /// The signing secrets of the `[[webhook]]` tables, by name.
+    package var webhooks: [String: WebhookSecret] { added.compactMapValues { $0 as? WebhookSecret } }
+}
+
+extension WebhookEndpoint {
+    fileprivate static func read(_ sections: [SectionReader]?, registry: RegistrySettings)
+        -> [WebhookEndpoint]
+    {
         var endpoints: [WebhookEndpoint] = []
         for section in sections ?? [] {
             let name = section.read("name", .string, or: "")

@@ -1,4 +1,5 @@
 import Bandwidth
+import NodeConfig
 import NodeTrust
 
 /// The policy rules and bandwidth limits of `rollout create --settings`. Whoever may create a rollout can set them, so
@@ -12,18 +13,18 @@ package struct RolloutSettings: Sendable {
 
     /// - Throws: `ConfigurationError`, also for any other setting.
     package init(_ text: String) throws(ConfigurationError) {
-        let source = try ConfigurationSource.ofAnySite(text, file: "settings")
+        let source = try ConfigurationSource.ofAnySite(text, file: "settings", sections: .ofSite)
         var parsed = try source.parse().configuration
-        let root = source.document.root
+        let root = source.root
         rules = (root.node(at: [PolicyEntry.tableName])?.tables ?? []).map {
-            ConfigurationDocument.text(of: $0.value)
+            $0.value.inlineText
         }
         if parsed.bandwidth.rates != BandwidthSchedule() {
             let table =
                 root.node(at: [BandwidthSettings.tableName]) ?? root.node(at: [BandwidthSettings.reportName])
             for name in ["rate", "hours"] {
                 limits["bandwidth." + name] = table?.node(at: [name]).map {
-                    ConfigurationDocument.text(of: $0.value)
+                    $0.value.inlineText
                 }
             }
         }
@@ -33,7 +34,9 @@ package struct RolloutSettings: Sendable {
         }
         parsed.policy = []
         parsed.bandwidth.rates = BandwidthSchedule()
-        guard !needsFiles, parsed == (try ConfigurationSource.ofAnySite("").parse().configuration) else {
+        guard !needsFiles,
+            parsed == (try ConfigurationSource.ofAnySite("", sections: .ofSite).parse().configuration)
+        else {
             let message =
                 "only [[policy]] rules without a webhook or signers, bandwidth.rate and bandwidth.hours can be distributed "
                 + "with a rollout; use edgenode site config for other keys"

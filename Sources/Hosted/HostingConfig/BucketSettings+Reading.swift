@@ -1,10 +1,13 @@
+import NodeConfig
 import ObjectStorage
 import Upstream
 
-extension BucketSettings: KeyedSection {
-    static let tableName = "bucket"
+extension BucketSettings: AddedSection, KeyedSection {
+    package static let tableName = "bucket"
+    package static let position = SectionPosition.storage
+    package static let enablesHosting = true
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         [
             SectionKey("url", \.location, .bucket, on: .restart),
             SectionKey("endpoint", \.endpoint, .optionalURL, on: .restart),
@@ -17,8 +20,11 @@ extension BucketSettings: KeyedSection {
         ]
     }
 
-    init(_ section: SectionReader, hostsContent: Bool, environment: [String: String]) {
+    package init(
+        reading reader: ConfigurationReader, after earlier: NodeConfiguration, environment: [String: String]
+    ) {
         self.init()
+        let section = reader.section(Self.self)
         for key in Self.keys {
             // The environment names Amazon's region, which says nothing about another server.
             if key.name == "region", endpoint?.origin.host.hasSuffix(".amazonaws.com") != false {
@@ -33,43 +39,13 @@ extension BucketSettings: KeyedSection {
         if location == nil, self != withoutURL {
             section.warn(
                 "url", "is not set, so only endpoint, region and addressing have an effect, on backups")
-        } else if location != nil, !hostsContent, cacheFor == .zero {
+        } else if location != nil, !earlier.hostsContent, cacheFor == .zero {
             section.warn(
                 "url", "has no effect without [[registry.hosted]], [[go.hosted]] or bucket.cache_for")
         }
     }
-}
 
-extension AWSSettings: KeyedSection {
-    static let tableName = "aws"
-
-    static var keys: [SectionKey<Self>] {
-        [
-            SectionKey("access_key_id", \.accessKeyID, .optionalString, on: .restart),
-            SectionKey("secret_key_file", \.secretKeyFile, .path, on: .restart),
-            SectionKey("role_arn", \.roleARN, .optionalString, on: .restart),
-            SectionKey("web_identity_token_file", \.webIdentityTokenFile, .path, on: .restart),
-            SectionKey("sts_url", \.stsURL, .optionalURL, on: .restart),
-            SectionKey("metadata_url", \.metadataURL, .optionalURL, on: .restart),
-        ]
-    }
-
-    init(_ section: SectionReader, environment: [String: String]) {
-        self.init()
-        read(section)
-        self.environment = environment.filter { $0.key.hasPrefix("AWS_") }
-        if (accessKeyID == nil) != (secretKeyFile == nil) {
-            section.refuse("secret_key_file", "and access_key_id are needed together")
-        }
-        if (roleARN == nil) != (webIdentityTokenFile == nil) {
-            section.refuse("web_identity_token_file", "and role_arn are needed together")
-        }
-        if [accessKeyID != nil, roleARN != nil, metadataURL != nil].count(where: \.self) > 1 {
-            section.refuse(
-                roleARN == nil ? "metadata_url" : "role_arn",
-                "set only one of access_key_id, role_arn and metadata_url")
-        }
-    }
+    package func provide(_ values: inout ProvidedValues) { values.hasBucket = location != nil }
 }
 
 extension SettingKind where Value == BucketLocation? {
@@ -79,17 +55,6 @@ extension SettingKind where Value == BucketLocation? {
                 throw InvalidSetting(BucketLocation.syntax)
             }
             return BucketLocation(text)
-        }
-    }
-}
-
-extension SettingKind where Value == UpstreamURL? {
-    fileprivate static var optionalURL: SettingKind {
-        SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> UpstreamURL? in
-            if text.isEmpty { return nil }
-            do throws(UpstreamURLError) { return try UpstreamURL(parsing: text) } catch {
-                throw InvalidSetting(error.description)
-            }
         }
     }
 }

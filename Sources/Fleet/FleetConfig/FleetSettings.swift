@@ -1,5 +1,6 @@
 import FleetModel
 import Gossip
+import NodeConfig
 import OCI
 
 /// The `[fleet]` section: this node's site, and whose rollouts it accepts.
@@ -18,14 +19,17 @@ package struct FleetSettings: Sendable, Equatable {
     package var trustsReturns = false
     package var hasUnrestrictedSettings = false
 
+    package init() {}
+
     /// Never empty. A site adds the platforms of its clients, unless some are listed.
     package var platforms: [Platform] { listedPlatforms.isEmpty ? [.ofThisMachine] : listedPlatforms }
 }
 
-extension FleetSettings: KeyedSection {
-    static let tableName = "fleet"
+extension FleetSettings: AddedSection, KeyedSection {
+    package static let tableName = "fleet"
+    package static let position = SectionPosition.site
 
-    static var keys: [SectionKey<Self>] {
+    package static var keys: [SectionKey<Self>] {
         [
             SectionKey("site", \.site, .string, on: .reload),
             SectionKey("labels", \.labels, .strings, on: .reload),
@@ -43,9 +47,12 @@ extension FleetSettings: KeyedSection {
         ]
     }
 
-    init(_ section: SectionReader, isMetered: Bool) {
+    package init(
+        reading reader: ConfigurationReader, after earlier: NodeConfiguration, environment _: [String: String]
+    ) {
         self.init()
-        if isMetered { interval = .seconds(145) }
+        let section = reader.section(Self.self)
+        if earlier.bandwidth.isMetered { interval = .seconds(145) }
         read(section)
         if !site.isEmpty, !MemberRecord.isName(site) {
             section.refuse(
@@ -58,4 +65,18 @@ extension FleetSettings: KeyedSection {
             )
         }
     }
+
+    package func provide(_ values: inout ProvidedValues) {
+        values.platforms = platforms
+        values.siteName = site
+        values.siteLabels = labels
+        values.signers = trustedKeys
+        values.contactInterval = interval
+        values.acceptsSettings = acceptsSettings
+        values.hasUnrestrictedSettings = hasUnrestrictedSettings
+    }
+}
+
+extension NodeConfiguration {
+    package var fleet: FleetSettings { self[FleetSettings.self] }
 }
