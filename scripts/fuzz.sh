@@ -36,6 +36,7 @@ else
     if [ $# -eq 1 ]; then build+=(--product "$1"); fi
     # SwiftPM passes the sanitizers in the order of a set, and compiles everything again when that order changes.
     SWIFT_DETERMINISTIC_HASHING=1 "${build[@]}"
+    python3 -B ../scripts/check_pins.py
 fi
 mkdir -p .build/findings
 
