@@ -4,6 +4,7 @@ config ?=
 sections ?=
 quick ?=
 only ?=
+part ?=
 minutes ?=
 options ?=
 repository ?=
@@ -15,7 +16,7 @@ cross := $(if $(arch),$(filter-out $(shell dpkg --print-architecture),$(arch)))
 $(if $(filter-out arm64,$(cross)),$(error cannot cross-build for $(arch); use arch=arm64, or build on a machine of that architecture))
 program := .build$(if $(cross),-arm64)/release/edgenode
 
-.PHONY: help demo run check test soak bench docs format lint lint-scripts lint-swift build arm64 install deb rpm tar packages \
+.PHONY: help demo run check test test-system run-tests soak bench docs format lint lint-scripts lint-swift build arm64 install deb rpm tar packages \
 	image chart multiarch-image push-image checksums check-tag clean
 
 help: ## Show this list
@@ -27,14 +28,20 @@ demo: ## Join a shop to a head office, roll out two releases, cut the link and p
 run: build ## Build and run a node on this machine (config=FILE)
 	exec .build/release/edgenode run $(if $(config),--config $(config))
 
-check: ## Run the unit tests, which need neither root nor downloaded tools (only=REGEX)
+check: ## Run the quick unit tests, which need no downloaded tools (only=REGEX)
 	@scripts/check.sh '$(value only)'
 
-test: ## Download the test tools, run all but the long tests, and run each fuzzer briefly (only=REGEX)
-	@scripts/test.sh '$(value only)'
+test: ## Run the tests that need no root: unit tests, simulations, fuzzers, and real nodes and clients on loopback (only=REGEX)
+test-system: ## As root, run the tests that need namespaces, systemd, a browser or Kubernetes (only=REGEX)
+# `make test test-system` builds once, and runs the tests of both side by side.
+test test-system: run-tests
+	@:
 
-soak: ## Run all tests, long ones and fuzzers included, starting with the most overdue (minutes=N, only=REGEX)
-	@EDGENODE_SOAK=1 scripts/test.sh '$(value only)' '$(minutes)'
+run-tests:
+	@scripts/test.sh '$(filter test test-system,$(MAKECMDGOALS))' '$(value only)'
+
+soak: ## List the parts of the long tests, or run one (part=NAME, only=REGEX, minutes=N)
+	@scripts/test.sh soak '$(value only)' '$(part)' '$(minutes)'
 
 bench: ## Compare edgenode with nginx, Varnish, docker-registry and others (sections="hot-small cluster", quick=1, long=1)
 	@scripts/bench.sh $(if $(quick),--quick) $(if $(long),--long) $(sections)

@@ -4,9 +4,10 @@
     scenario_worker.py run EVENTS TEST...
 
 A test's ID is `Scenarios.MODULE.CLASS/METHOD`. A module that cannot be imported is listed as one test,
-`Scenarios.MODULE`, which fails or is skipped when it runs. Outcomes are written to the file EVENTS in the subset of Swift
-Testing's event stream that suite_results.py reads. If a test fails and has the method `describe_failure`, its result is
-printed before the test's cleanups run.
+`Scenarios.MODULE`, which fails or is skipped when it runs. In the list, the word `system` follows each test of `make test-system`.
+
+Outcomes are written to the file EVENTS in the subset of Swift Testing's event stream that suite_results.py reads. If a test
+fails and has the method `describe_failure`, its result is printed before the test's cleanups run.
 """
 
 import importlib
@@ -34,6 +35,15 @@ def discover(directory: Path) -> Iterator[str]:
             if is_case and (value.__module__, value.__name__) == (name, key):
                 for method in unittest.defaultTestLoader.getTestCaseNames(value):
                     yield f"{PREFIX}{name}.{key}/{method}"
+
+
+def is_system_test(test: str) -> bool:
+    """Whether a decorator of requirements.py has marked this discovered test or its class."""
+    if "/" not in test:
+        return False
+    module, name, method = test.removeprefix(PREFIX).replace("/", ".").split(".")
+    case = getattr(sys.modules[module], name)
+    return any(getattr(part, "is_system_test", False) for part in (case, getattr(case, method)))
 
 
 def print_description(test: unittest.TestCase) -> None:
@@ -115,7 +125,8 @@ def run(events: TextIO, tests: list[str]) -> bool:
 
 if __name__ == "__main__":
     if sys.argv[1] == "list":
-        print("\n".join(discover(Path(sys.argv[2]))))
+        for listed in discover(Path(sys.argv[2])):
+            print(f"{listed} system" if is_system_test(listed) else listed)
     else:
         with open(sys.argv[2], "w", encoding="utf-8") as file:
             sys.exit(0 if run(file, sys.argv[3:]) else 1)

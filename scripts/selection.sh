@@ -3,26 +3,26 @@
 
 bundle=.build/debug/edgenodePackageTests.xctest
 
-# build_selection REGEX: sets `sources` to the arguments of run_tests.py that name what was built, and `needs` to the
-# output of select_tests.py.
-build_selection() {
-    local need targets=()
-    needs=$(python3 -B scripts/select_tests.py "$1")
+# build_needs NEEDS [PART]: builds what select_tests.py has printed, and sets `sources` to the arguments of run_tests.py that name it.
+build_needs() {
+    local need test_targets=()
     sources=()
-    for need in $needs; do
+    for need in $1; do
         case $need in
         edgenode)
             scripts/swift-build.sh debug --product edgenode
             sources+=(--scenarios .build/debug/edgenode)
             ;;
+        Fuzzers) sources+=(--fuzzers) ;;
         V060 | LATEST | PREVIOUS | OLDER) ;;
-        *) targets+=("$need") ;;
+        *) test_targets+=("$need") ;;
         esac
     done
-    if [ ${#targets[@]} != 0 ]; then
-        scripts/build-tests.sh "${targets[@]}"
+    if [ "${2:-}" = threads ]; then
+        scripts/build-tests.sh --threads "${test_targets[@]}"
+        sources+=(".build-tsan/${bundle#.build/}")
+    elif [ ${#test_targets[@]} != 0 ]; then
+        scripts/build-tests.sh "${test_targets[@]}"
         sources+=("$bundle")
     fi
-    [ ${#sources[@]} != 0 ] || [ "${EDGENODE_SOAK:-}" = 1 ] ||
-        fail "No test matches '$1'." "A name has the form Target.Suite/test() or Scenarios.module.Class/test."
 }

@@ -1,11 +1,8 @@
 #!/usr/bin/env bash
-# Installs, below .cache/checkers, the programs of other projects that the tests run against. Those from conda-forge need
-# micromamba; without it, their tests are skipped.
+# Installs, below .cache/checkers, the schemas and programs of other projects that `make test` runs against.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 schemas="kubernetes-validate==1.37.0 grafana-foundation-sdk==1769699998!10.1.0 oidc-provider-mock==0.3.4 authlib==1.6.6 cryptography"
-conda="kubernetes-helm=4.1.3 kubernetes-server=1.34.3 etcd cosign=3.0.4 trivy=0.70.0 minio-server=2025.01.20 seaweedfs=4.18"
-old_cosign=cosign=2.5.0
 # Debian 12's govulncheck cannot read today's database.
 govulncheck=http://deb.debian.org/debian/pool/main/g/golang-golang-x-vuln/govulncheck_1.0.4-1_$(dpkg --print-architecture).deb
 case $govulncheck in
@@ -13,7 +10,7 @@ case $govulncheck in
 *_arm64.deb) govulncheck_sha256=611be23660e57fb2e2cd344ca829df731d35d8a7d09ff41393efa6d8b86a28c2 ;;
 esac
 target=$cache/checkers
-wanted="$schemas $conda $old_cosign $govulncheck $(command -v micromamba || true)"
+wanted="$schemas $govulncheck"
 is_current "$target" "$wanted" && exit
 say "fetching the programs that the tests run against"
 rm -rf "$target"
@@ -34,21 +31,4 @@ if [ -n "${govulncheck_sha256:-}" ]; then
     mv "$target/packages/govulncheck/usr/bin/govulncheck" "$target/bin/"
 fi
 rm -rf "$target/packages"
-
-# install_conda DIRECTORY PACKAGE...
-install_conda() {
-    micromamba create --yes --quiet --prefix "$target/$1" --channel conda-forge "${@:2}" >"$target/conda.log" 2>&1 ||
-        fail "micromamba could not install ${*:2}: $(tail -n 1 "$target/conda.log")"
-}
-
-if command -v micromamba >/dev/null; then
-    # shellcheck disable=SC2086
-    install_conda conda $conda
-    install_conda cosign2 "$old_cosign"
-    for program in helm kube-apiserver etcd trivy minio weed; do ln -s "../conda/bin/$program" "$target/bin/$program"; done
-    ln -s ../conda/bin/cosign "$target/bin/cosign3"
-    ln -s ../cosign2/bin/cosign "$target/bin/cosign2"
-else
-    say "note: the tests with helm, Kubernetes, cosign, Trivy and S3 servers will be skipped. To run them, install micromamba (https://mamba.readthedocs.io) and run make test again."
-fi
 echo "$wanted" >"$target/.stamp"

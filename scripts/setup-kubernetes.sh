@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Unpacks the programs of a Kubernetes cluster into .cache/kubernetes, for the tests of the Helm chart. Nothing is installed.
-# Needs micromamba; without it, those tests are skipped.
+# Needs micromamba; without it, those tests are skipped. The argument "soak" adds the programs of the long tests.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 target=$cache/kubernetes
@@ -22,6 +22,6 @@ command -v micromamba >/dev/null || exit 0
 mkdir -p "$target"
 fetch_conda "$target/conda" "${conda[@]}"
 fetch_debian "$target" trixie containerd busybox-static
-# Only Debian unstable has containerd 2. Its version changes without notice, so `make test` does not depend on it.
-[ "${EDGENODE_SOAK:-}" != 1 ] || fetch_debian "$target" sid containerd
-[ "${EDGENODE_SOAK:-}" != 1 ] || fetch_conda "$target/traefik" traefik=3.7.1
+# Only Debian unstable has containerd 2. Its version changes without notice, so `make test-system` does not depend on it.
+[ "${1:-}" != soak ] || fetch_debian "$target" sid containerd
+[ "${1:-}" != soak ] || fetch_conda "$target/traefik" traefik=3.7.1

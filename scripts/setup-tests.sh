@@ -1,9 +1,13 @@
 #!/usr/bin/env bash
 # Makes ready what the benchmarks and the tests with real clients use, below .cache: real Go releases, real module sources,
 # the stand-in upstream and the module trees it serves, real container clients and the images that they pull.
-# Everything is kept; a second run does nothing. With the word "packages" it only installs the Debian packages,
-# with "demo" it prepares only the clients and sample content that the benchmarks use, and with "release" only what
-# packaging/release/test.sh needs.
+# Everything is kept; a second run does nothing.
+#
+#   setup-tests.sh [basic|system|soak|demo|release] [packages]
+#
+# "basic" is for `make test`, and needs no root. "system" adds what `make test-system` needs, and "soak" what the long tests need; without
+# root, both leave out what only root can use. "demo" prepares only the clients and sample content that the benchmarks use, and
+# "release" only what packaging/release/test.sh needs. With the word "packages", it only installs the Debian packages.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 releases="1.26.6 1.27.3"
@@ -113,19 +117,21 @@ build_toolchain() {
     echo "$wanted" >"$target/.stamp"
 }
 
+is_root() { [ "$(id -u)" = 0 ]; }
+
+tools=${1:-basic}
+[[ $tools =~ ^(basic|system|soak|demo|release)$ ]] || fail "Unknown set of tools: $tools." "Use basic, system, soak, demo or release."
 need_packages "the tests and benchmarks" curl golang-go openssl pigz python3 zstd
-[ "${1:-}" = demo ] || need_packages "the tests" python3-jsonschema python3-yaml
-# Without root, the tests that use these are skipped, unless they only need a package that is already installed.
-if [ "$(id -u)" = 0 ]; then
+[ "$tools" = demo ] || need_packages "the tests" gcc iproute2 python3-jsonschema python3-yaml rpm
+if [ "$tools" != basic ] && is_root; then
     need_packages "the tests and benchmarks" iproute2
-    [ "${1:-}" = demo ] ||
-        need_packages "the tests of packages, clusters and the status page" binutils chromium debootstrap dpkg-dev e2fsprogs ethtool gcc nftables rpm
+    [ "$tools" = demo ] || need_packages "the system tests" chromium debootstrap e2fsprogs ethtool nftables
 fi
 python3 -m pip --version >/dev/null 2>&1 || need_packages "the tests and benchmarks" python3-pip
-[ "${1:-}" != packages ] || exit 0
+[ "${2:-}" != packages ] || exit 0
 
 mkdir -p "$cache"
-if [ "${1:-}" = release ]; then
+if [ "$tools" = release ]; then
     "$root/scripts/setup-containers.sh"
     "$root/scripts/setup-systemd-root.sh"
     exec "$root/scripts/setup-systemd-root.sh" trixie
@@ -136,18 +142,31 @@ take_reference
 build_tools "$builder" upstream modtree sumcheck tether images relay
 build_tools 1.26.6 modtree
 for release in $releases; do build_tree "$release"; done
-[ "${1:-}" = demo ] || { build_toolchain; "$root/scripts/setup-checkers.sh"; "$root/scripts/setup-glewlwyd.sh"; "$root/scripts/setup-release-tools.sh"; }
-[ "${1:-}" = demo ] || "$root/scripts/setup-demo.sh"
+[ "$tools" != demo ] || exec "$root/scripts/setup-containers.sh" "$cache/bin/$builder/images"
+build_toolchain
+"$root/scripts/setup-checkers.sh"
+[ "$tools" != basic ] || exec "$root/scripts/setup-containers.sh"
+
 "$root/scripts/setup-containers.sh" "$cache/bin/$builder/images"
-[ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-proxies.sh"
-[ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-systemd-root.sh"
-[ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-kubernetes.sh"
-[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-builders.sh"
-[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || fetch_debian "$cache/resolved" bookworm systemd-resolved libnss-resolve
-[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-systemd-root.sh" trixie
-[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-compose.sh"
-[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-cloud-root.sh"
-[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || [ "$(uname -m)" != x86_64 ] || "$root/packaging/arm64/setup.sh" sysroot
-[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/packaging/ci-root.sh" >/dev/null
-[ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-build-root.sh"
-[ "${EDGENODE_SOAK:-}" != 1 ] || "$root/scripts/setup-system-libraries.sh"
+"$root/scripts/setup-conda-checkers.sh"
+"$root/scripts/setup-glewlwyd.sh"
+"$root/scripts/setup-release-tools.sh"
+"$root/scripts/setup-demo.sh"
+if is_root; then
+    "$root/scripts/setup-proxies.sh"
+    "$root/scripts/setup-systemd-root.sh"
+    "$root/scripts/setup-kubernetes.sh" "$tools"
+fi
+[ "$tools" = soak ] || exit 0
+
+if is_root; then
+    "$root/scripts/setup-builders.sh"
+    fetch_debian "$cache/resolved" bookworm systemd-resolved libnss-resolve
+    "$root/scripts/setup-systemd-root.sh" trixie
+    "$root/scripts/setup-compose.sh"
+    "$root/scripts/setup-cloud-root.sh"
+    [ "$(uname -m)" != x86_64 ] || "$root/packaging/arm64/setup.sh" sysroot
+    "$root/packaging/ci-root.sh" >/dev/null
+    "$root/scripts/setup-build-root.sh"
+fi
+"$root/scripts/setup-system-libraries.sh"

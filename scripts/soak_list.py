@@ -1,8 +1,12 @@
 """The list of long tests, which only `make soak` runs."""
 
+import os
 from collections.abc import Collection
 
 from suite_schedule import Kind
+from swift_tests import enclosing_names
+
+SOAK_TESTS = os.path.relpath(os.path.join(os.path.dirname(__file__), "soak-tests.txt"))
 
 
 class SoakList:
@@ -27,9 +31,3 @@ class SoakList:
             # A Python module that cannot be imported is listed without its tests, and fails when it runs.
             and name.partition("/")[0].rpartition(".")[0] not in tests
         )
-
-
-def enclosing_names(test: str) -> list[str]:
-    """Returns the names of the test's suites, and its own."""
-    parts = test.split("/")
-    return ["/".join(parts[:count]) for count in range(1, len(parts) + 1)]

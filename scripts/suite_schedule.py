@@ -1,11 +1,12 @@
 """Which test suites share a process, and the order in which they start."""
 
+import os
 import threading
 from collections import deque
 from collections.abc import Mapping, Sized
 from enum import Enum
 
-Rank = tuple[float, ...]
+DURATIONS = os.path.join(os.path.dirname(__file__), "suite-durations.txt")
 
 # These suites measure the memory of their process or change its limits.
 ISOLATED = {
@@ -26,13 +27,18 @@ class Kind(Enum):
 
     FUZZER = 300
     SCENARIO = 6
-    SYSTEM = 20
+    CLIENT = 20
     UNIT = 1
 
     @staticmethod
     def of(name: str) -> "Kind":
-        targets = {"Scenarios": Kind.SCENARIO, "ClientTests": Kind.SYSTEM, "ClusterTests": Kind.SYSTEM, "Fuzzers": Kind.FUZZER}
+        targets = {"Scenarios": Kind.SCENARIO, "ClientTests": Kind.CLIENT, "ClusterTests": Kind.CLIENT, "Fuzzers": Kind.FUZZER}
         return targets.get(name.partition(".")[0], Kind.UNIT)
+
+    @staticmethod
+    def suite_of(test: str) -> str:
+        """Each test with clients or clusters counts as a suite."""
+        return test if Kind.of(test) is Kind.CLIENT else test.split("/")[0]
 
 
 def read_durations(path: str) -> dict[str, int]:
@@ -66,10 +72,10 @@ class Schedule:
     With `ranks`, a suite starts only after all suites of a lower rank, except those that wait for a Kubernetes suite to end.
     """
 
-    def __init__(self, suites: Mapping[str, Sized], durations: Mapping[str, int], ranks: Mapping[str, Rank]) -> None:
+    def __init__(self, suites: Mapping[str, Sized], durations: Mapping[str, int], ranks: Mapping[str, int]) -> None:
         self.changed = threading.Condition()
         self.seconds = {name: durations.get(name, len(tests) * Kind.of(name).value) for name, tests in suites.items()}
-        self.ranks = {name: ranks.get(name, ()) for name in suites}
+        self.ranks = {name: ranks.get(name, 0) for name in suites}
         self.waiting: dict[Kind, deque[str]] = {kind: deque() for kind in Kind}
         self.running: set[str] = set()
         for name in sorted(suites, key=lambda name: (self.ranks[name], -self.seconds[name])):
@@ -78,7 +84,7 @@ class Schedule:
     def start(self) -> str:
         """Returns the next suite, and waits if none may start yet."""
 
-        def order(name: str) -> tuple[Rank, int, int]:
+        def order(name: str) -> tuple[int, int, int]:
             kind = Kind.of(name)
             running = sum(Kind.of(other) is kind for other in self.running)
             return self.ranks[name], running, -sum(self.seconds[other] for other in self.waiting[kind])

@@ -7,7 +7,10 @@ import shutil
 import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
+from functools import cached_property
 from pathlib import Path
+
+import swift_tests
 
 ROOT = Path(__file__).resolve().parents[1]
 SCENARIOS = str(ROOT / "Tests/Scenarios")
@@ -41,6 +44,10 @@ class Source(ABC):
     @abstractmethod
     def tests(self) -> list[str]: ...
 
+    def is_system_test(self, test: str) -> bool:
+        """Whether the test declares a requirement that `make test` does not meet."""
+        return False
+
     @abstractmethod
     def command(self, tests: list[str], events: str) -> list[str]:
         """Returns the command that runs the tests, and writes Swift Testing's event stream to the file `events`."""
@@ -59,6 +66,9 @@ class SwiftBundle(Source):
 
     def tests(self) -> list[str]:
         return output_lines([*self.program, "--list-tests"], self.environment)
+
+    def is_system_test(self, test: str) -> bool:
+        return swift_tests.is_system_test(test)
 
     def command(self, tests: list[str], events: str) -> list[str]:
         patterns = [word for test in tests for word in ("--filter", "^" + re.escape(test))]
@@ -82,8 +92,17 @@ class Scenarios(Source):
         if os.environ.get("EDGENODE_SOAK") == "1":
             self.environment["EDGENODE_SOAK"] = "1"
 
+    @cached_property
+    def listing(self) -> dict[str, bool]:
+        """Whether each test is a system test."""
+        lines = output_lines([*self.program, "list", self.directory], self.environment)
+        return {line.removesuffix(" system"): line.endswith(" system") for line in lines}
+
     def tests(self) -> list[str]:
-        return output_lines([*self.program, "list", self.directory], self.environment)
+        return list(self.listing)
+
+    def is_system_test(self, test: str) -> bool:
+        return self.listing[test]
 
     def command(self, tests: list[str], events: str) -> list[str]:
         return [*self.program, "run", events, *tests]

@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from textwrap import indent
 
 from suite_results import Results
@@ -34,24 +34,24 @@ def stale_skips(expected: Mapping[str, str], existing: Collection[str]) -> list[
     return sorted(name for name in expected if names.isdisjoint([name, name.partition(".")[0]]))
 
 
-def repeat_command(test: str, make_target: str) -> str:
+def repeat_command(test: str, command: str) -> str:
     pattern = re.sub(r"[][(){}*+?|^\\]", r"\\\g<0>", test)
     # The shell would end the quotation at an apostrophe, and make would expand a dollar sign.
     pattern = re.sub(r"['$]", ".", pattern) + (r"\b" if test[-1].isalnum() else "")
-    return f"make {make_target} only='{pattern}'"
+    return f"{command} only='{pattern}'"
 
 
 def summarize(
-    results: Results, expected: Mapping[str, str], stale: list[str], list_path: str, is_ci: bool, make_target: str
+    results: Results, expected: Mapping[str, str], stale: list[str], list_path: str, is_ci: bool, is_soak: bool, command_of: Callable[[str], str]
 ) -> tuple[list[str], bool]:
-    """Returns the lines of the summary, and whether the run succeeded."""
+    """Returns the lines of the summary, and whether the run succeeded. `command_of` gives the make command of a test."""
     unexpected = sorted(test for test in results.skipped if without_target(test) not in expected)
     reasons = Counter(expected.get(without_target(test), reason) for test, reason in results.skipped.items())
     lines = [f"{count:5} skipped: {reason}" for reason, count in reasons.most_common()]
-    if need_root := sum(1 for test in unexpected if re.search(r"\broot\b", results.skipped[test])):
-        lines.append(f'note: to run the tests that need root ({need_root}), use: sudo env "PATH=$PATH" make test')
+    if need_root := [test for test in unexpected if re.search(r"\broot\b", results.skipped[test])]:
+        lines.append(f'note: to run the tests that need root ({len(need_root)}), use: sudo env "PATH=$PATH" {command_of(need_root[0])}')
     # `make soak` runs tests that are skipped otherwise.
-    if make_target != "soak":
+    if not is_soak:
         ran = sorted(test for test in [*results.passed, *results.failed] if without_target(test) in expected)
         lines += [f"note: {test} ran; if it always does, remove it from {list_path}" for test in ran]
     lines += [f"STALE ENTRY: {test} does not exist; remove it from {list_path}" for test in stale]
@@ -62,7 +62,7 @@ def summarize(
     for test, message in sorted(results.failed.items()):
         # A crash fails all remaining tests of its process with the same message.
         lines += [f"FAILED: {test}", indent("(the same message as above)" if message in shown else message, "    ")]
-        lines.append(f"    repeat: {repeat_command(test, make_target)}")
+        lines.append(f"    repeat: {repeat_command(test, command_of(test))}")
         shown.add(message)
     lines.append(results.counts)
     return lines, not results.failed and not (is_ci and (unexpected or stale))

@@ -1,16 +1,23 @@
 #!/usr/bin/env bash
-# swift-build.sh debug|release [ARGUMENT...]: runs `swift build` with the flags that all make targets share, so that
-# none of them recompiles the work of another. The results are in .build/debug or .build/release.
+# swift-build.sh debug|threads|release [ARGUMENT...]: runs `swift build` with the flags that all make targets share, so that
+# none of them recompiles the work of another. The results are in .build/debug or .build/release. `threads` is the debug build
+# with the thread sanitizer, in .build-tsan/debug.
 # shellcheck source=common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 cd "$root" || exit
 
-configuration=${1:?usage: swift-build.sh debug|release [ARGUMENT...]}
+configuration=${1:?usage: swift-build.sh debug|threads|release [ARGUMENT...]}
 shift
-flags=(-c "$configuration" --disable-index-store -debug-info-format none "$@")
+flags=(-c "${configuration/threads/debug}" --disable-index-store -debug-info-format none "$@")
 case $configuration in
-debug)
+debug | threads)
     optimization=-O0
+    if [ "$configuration" = threads ]; then
+        annotations=$root/.build-tsan/tsan-mutex.o
+        mkdir -p .build-tsan
+        [ "$annotations" -nt scripts/tsan-mutex.c ] || clang -O1 -fPIC -c scripts/tsan-mutex.c -o "$annotations"
+        flags+=(--scratch-path .build-tsan --sanitize thread -Xlinker "$annotations")
+    fi
     # Each module is compiled as a whole, which takes less CPU time. The incremental mode also misses that a struct of
     # another module has changed its size through a nested struct, and the program then crashes.
     flags+=(-Xswiftc -whole-module-optimization -Xswiftc -disable-batch-mode -Xswiftc -num-threads -Xswiftc "$(nproc)")
@@ -21,7 +28,7 @@ release)
     optimization=-O2
     flags+=(--static-swift-stdlib)
     ;;
-*) fail "Unknown build configuration: $configuration." "Use debug or release." ;;
+*) fail "Unknown build configuration: $configuration." "Use debug, threads or release." ;;
 esac
 
 pch_directory=$root/.build/pch/$configuration
@@ -37,7 +44,7 @@ pch_inputs() {
 # Precompiles the C++ standard headers. Parsing them is half the work of compiling BoringSSL's 283 files.
 # Fails if the build has to do without.
 prepare_pch() {
-    [ -z "${CC:-}${CXX:-}" ] && [ ! -e "$pch_directory/disabled" ] || return 1
+    [ "$configuration" != threads ] && [ -z "${CC:-}${CXX:-}" ] && [ ! -e "$pch_directory/disabled" ] || return 1
     local info clang triple
     info=$(swift -print-target-info) || return 1
     clang=$(sed -n 's/.*"runtimeResourcePath": "\(.*\)".*/\1/p' <<<"$info")/../../bin/clang
@@ -56,7 +63,7 @@ prepare_pch() {
 swift_build() {
     env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u MAKEOVERRIDES -u MAKE_TERMOUT -u MAKE_TERMERR -u SHLVL -u OLDPWD -u _ \
         -u only -u config -u sections -u quick -u options -u arch -u prefix -u DESTDIR -u EDGENODE_SOAK \
-        -u minutes -u CI -u SWIFT_BACKTRACE \
+        -u part -u minutes -u CI -u SWIFT_BACKTRACE \
         swift build "${flags[@]}" "$@"
 }
 

@@ -62,14 +62,43 @@ jobs:
           key: test-${{ matrix.arch }}-${{ hashFiles('.github/workflows/ci.yml', 'Package.swift', 'Fuzz/Package.swift', 'scripts/setup*.sh', 'scripts/swift-build.sh') }}
       - run: make lint
         if: matrix.arch == 'amd64'
-      # GitHub sets CI=true, so an unexpected skip fails the job.
-      - run: make test
+      # GitHub sets CI=true, so an unexpected skip fails the job. The second target reuses the build of the first.
+      - id: test
+        run: make test
+      - run: make test-system
+        if: ${{ !cancelled() && steps.test.conclusion != 'skipped' }}
         env:
           EDGENODE_WITHOUT_MICROMAMBA: ${{ matrix.arch == 'arm64' && '1' || '0' }}
 
   soak:
-    name: Soak
+    name: Soak (${{ matrix.part }})
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      max-parallel: 4
+      matrix:
+        part:
+          - units
+          - simulations
+          - store-model
+          - threads
+          - fuzzers
+          - real-clients
+          - budgets
+          - zones
+          - deltas
+          - access
+          - hosting
+          - hosted-history
+          - bucket-history
+          - fleet-history
+          - sites
+          - rollouts
+          - client-setup
+          - kubernetes
+          - packages
+          - other-systems
+          - other
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container: *container
@@ -82,23 +111,18 @@ jobs:
         with:
           path: &soak-state |
             .cache/releases/*/edgenode
-            .cache/soak-history.json
             Fuzz/.build/corpus
-          key: soak-${{ github.run_id }}-${{ github.run_attempt }}
-          restore-keys: soak-
-      - name: Build the earlier releases
-        run: |
-          scripts/setup.sh
-          scripts/build-commit.sh 508b56a8
-          scripts/build-commit.sh 243caf47
-          scripts/build-commit.sh 862ec42a
-      - run: make soak minutes=200
-      # The history of a failed run makes the next one start with its failures.
+          key: soak-${{ matrix.part }}@${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: soak-${{ matrix.part }}@
+      - run: make build arm64
+        if: matrix.part == 'other-systems'
+      - run: make soak part=${{ matrix.part }}
+      # The next run needs neither to build the earlier releases again, nor to find the fuzzers' inputs again.
       - uses: actions/cache/save@v4
         if: always()
         with:
           path: *soak-state
-          key: soak-${{ github.run_id }}-${{ github.run_attempt }}
+          key: soak-${{ matrix.part }}@${{ github.run_id }}-${{ github.run_attempt }}
 
   # The tests use the debug build, so a tag would otherwise be the first to find that the optimized one fails.
   build:

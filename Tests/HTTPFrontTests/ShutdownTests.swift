@@ -35,18 +35,19 @@ struct ShutdownTests {
         #expect(metrics.connections.value == 0)
     }
 
-    @Test func doesNotWaitForPendingTLSHandshakes() async throws {
+    @Test(.timeLimit(.minutes(5))) func doesNotWaitForPendingTLSHandshakes() async throws {
         try await withCertificate { settings in
             var configuration = HTTPServer.Configuration(listen: [.init(host: "127.0.0.1", port: 0)])
             configuration.tls = settings
+            // Neither a timeout nor the grace period ends the handshake within the test's time limit.
+            configuration.timeouts.head = .seconds(3600)
+            configuration.timeouts.idle = .seconds(3600)
             let metrics = HTTPServerMetrics()
             let server = try await HTTPServer.start(
                 configuration, responder: ScriptedResponder([:]), metrics: metrics)
             let silent = try RawClient(port: server.addresses[0].port!)
             try await waitUntil { metrics.connections.value == 1 }
-            let start = ContinuousClock.now
-            await server.shutdown(grace: .seconds(30))
-            #expect(ContinuousClock.now - start < .seconds(15))
+            await server.shutdown(grace: .seconds(3600))
             _ = try await silent.readToEnd()
         }
     }

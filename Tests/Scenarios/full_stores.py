@@ -3,7 +3,6 @@
 import ctypes
 import fcntl
 import functools
-import os
 import random
 import shutil
 import subprocess
@@ -11,6 +10,7 @@ import tempfile
 from pathlib import Path
 
 from harness import PROGRAM, ROOT, Node, Scenario, wait_until
+from requirements import needs_root
 from upstreams import Registry, digest_of
 
 MIB = 1 << 20
@@ -85,11 +85,12 @@ def ballast_store() -> Path:
     return store
 
 
+@needs_root
 class FullStores(Scenario):
-    """Every node starts on a full disk, and has to evict for each write. Without root, the stores start empty."""
+    """Every node starts on a full disk, and has to evict for each write."""
 
     # A test whose content exceeds the ballast turns this off.
-    fills_stores = os.geteuid() == 0
+    fills_stores = True
 
     def node(self, configuration: str | None = None) -> Node:
         node = super().node()

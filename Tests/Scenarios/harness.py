@@ -17,16 +17,29 @@ from crashes import REPORTING, WatchedProcess
 PROGRAM = os.environ["EDGENODE"]
 ROOT = Path(__file__).resolve().parents[2]
 Reply = namedtuple("Reply", "status headers body")
+# Limits that a slow or busy machine can exceed apply only in `make soak`.
+HAS_BUDGETS = os.environ.get("EDGENODE_SOAK") == "1"
+WAIT_SECONDS = 120
 
 
-def wait_until(condition, what, seconds=120):
+def wait_until(condition, what, seconds=WAIT_SECONDS):
+    """A limit below the default is a budget."""
+    if not HAS_BUDGETS:
+        seconds = max(seconds, WAIT_SECONDS)
+    if result := poll(condition, seconds):
+        return result
+    raise AssertionError(f"not within {seconds} s: {what}")
+
+
+def poll(condition, seconds):
+    """Returns the condition's first true result, or False after the seconds."""
     deadline = time.monotonic() + seconds
     while True:
         start = time.monotonic()
         if result := condition():
             return result
         if (now := time.monotonic()) > deadline:
-            raise AssertionError(f"not within {seconds} s: {what}")
+            return False
         # A condition that runs a command would otherwise take the CPU from the nodes that it waits for.
         time.sleep(min(0.4, max(0.05, 2 * (now - start))))
 
@@ -188,6 +201,11 @@ class Scenario(unittest.TestCase):
     def serve(self, server):
         self.addCleanup(server.close)
         return server
+
+    def assert_budget(self, used, limit):
+        """Limits seconds or bytes that vary with the machine's load. Add the test to the part `budgets` of `make soak`."""
+        if HAS_BUDGETS:
+            self.assertLess(used, limit)
 
     def expect(self, reply, *statuses):
         self.assertIn(reply.status, statuses, reply.body[:600])

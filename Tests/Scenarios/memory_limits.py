@@ -2,12 +2,12 @@
 
 import os
 import re
-import unittest
 import uuid
 from pathlib import Path
 
 from harness import Node, wait_until
 from kubernetes_hosts import own_cgroups, remove_cgroup
+from requirements import system_requirement
 
 
 def parent_group() -> Path | None:
@@ -21,7 +21,7 @@ def parent_group() -> Path | None:
     return group if os.access(group, os.W_OK) else None
 
 
-needs_memory_cgroup = unittest.skipUnless(parent_group(), "needs a writable cgroup with the memory controller")
+needs_memory_cgroup = system_requirement(parent_group(), "needs a writable cgroup with the memory controller")
 
 
 class MemoryLimit:

@@ -1,4 +1,7 @@
-"""Decorators that skip a test or a class unless the machine has what it needs."""
+"""Decorators that skip a test or a class unless the machine has what it needs.
+
+They also decide which make target runs it: `make test-system` if it needs more than an ordinary user gets from `make test`.
+"""
 
 import os
 import re
@@ -13,8 +16,23 @@ LATEST, PREVIOUS, OLDER, LEGACY = (os.environ.get(f"EDGENODE_{name}") for name i
 V060 = os.environ.get("EDGENODE_V060")
 # The paths in .cache that exist only where micromamba is installed.
 FROM_CONDA = re.compile(r"checkers/bin/(cosign[23]|etcd|helm|kube-apiserver|minio|trivy|weed)|(compose|kubernetes)/.*")
+# The paths in .cache that `make test` downloads.
+FROM_MAKE_TEST = re.compile(r"(go|bin|tree|clients|checkers/python)(/.*)?")
 
-needs_root = unittest.skipUnless(os.geteuid() == 0, "namespaces need root")
+
+def system_requirement(is_met: object, reason: str):
+    """Like `unittest.skipUnless`, and gives the test to `make test-system` whether or not the requirement is met."""
+
+    def decorate(test):
+        test = unittest.skipUnless(is_met, reason)(test)
+        test.is_system_test = True
+        return test
+
+    return decorate
+
+
+needs_root = system_requirement(os.geteuid() == 0, "namespaces and mounts need root")
+needs_browser = system_requirement(os.access("/usr/bin/chromium", os.X_OK), "needs Debian's chromium")
 needs_v060 = unittest.skipUnless(V060, "needs a build of commit 7b7b0eb6 in EDGENODE_V060; make soak")
 needs_latest = unittest.skipUnless(LATEST, "needs a build of commit 508b56a8 in EDGENODE_LATEST; make soak")
 needs_previous = unittest.skipUnless(PREVIOUS, "needs a build of commit 243caf47 in EDGENODE_PREVIOUS; make soak")
@@ -25,9 +43,12 @@ needs_legacy = unittest.skipUnless(LEGACY, "needs a build of commit f94722c8 in 
 def needs_tools(*paths: str):
     """The paths are relative to .cache."""
     missing = [path for path in paths if not (ROOT / ".cache" / path).exists()]
+    needs = f"needs {', '.join(f'.cache/{path}' for path in missing)}"
+    if all(map(FROM_MAKE_TEST.fullmatch, paths)):
+        return unittest.skipIf(missing, f"{needs}; run make test")
     # With EDGENODE_WITHOUT_MICROMAMBA=1, CI accepts a skip with the first remedy.
-    remedy = "install micromamba and run make test" if all(map(FROM_CONDA.fullmatch, missing)) else "run make test, or make soak for a long test"
-    return unittest.skipIf(missing, f"needs {', '.join(f'.cache/{path}' for path in missing)}; {remedy}")
+    remedy = "install micromamba and run" if all(map(FROM_CONDA.fullmatch, missing)) else "run"
+    return system_requirement(not missing, f"{needs}; {remedy} make test-system, or make soak for a long test")
 
 
 def needs_kubelets(case):

@@ -1,6 +1,7 @@
 """Compares every route and method, for every kind of caller and content, with the model of the documented rules."""
 
 import json
+import os
 import random
 import re
 import time
@@ -84,7 +85,7 @@ def setups():
     yield Setup(denials, tables([GROUP, NETWORK], [CLAIM], ["oidc:corp"]), "anyone")
     restrictions = [Rule("oci/site/vault", GROUP, "nothing"), Rule("go", NETWORK, "public"), Rule("go", "anyone", "private")]
     yield Setup(restrictions, tables([NETWORK], ["oidc:corp"], []), "viewer", has_sign_on_callers=True)
-    for seed in range(100 if IS_SOAK else 0):
+    for seed in range(int(os.environ.get("EDGENODE_REPEATS") or 100) if IS_SOAK else 0):
         chance = random.Random(seed)
         who = ["anyone", "users", "role:operator", "user:user", "token:pusher", "oidc:corp", NETWORK, GROUP, CLAIM]
         patterns = ["*", "oci", "go", "oci/site", "oci/push.test", "go/hosted.test", *VAULTS]

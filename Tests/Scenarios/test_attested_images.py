@@ -108,7 +108,7 @@ class Cache(RolloutScenario):
         self.source.hook = lambda request: self.attestation.digest[7:] in request.path and released.wait(60) and None
         start = time.monotonic()
         self.assertEqual(self.mirrored.referrers("app", self.attestation.digest), [])
-        self.assertLess(time.monotonic() - start, 10)
+        self.assert_budget(time.monotonic() - start, 10)
 
     def test_a_warmed_image_is_pulled_by_the_nodes_address_offline(self) -> None:
         self.source.down = True

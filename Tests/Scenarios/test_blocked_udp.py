@@ -100,7 +100,7 @@ class BlockedUDP(ClusterScenario):
         self.block(f"tcp dport {CLUSTER_PORT}")
         start = time.monotonic()
         wait_for_states(first, n2="dead", n3="dead")
-        self.assertLess(time.monotonic() - start, 20)
+        self.assert_budget(time.monotonic() - start, 20)
 
         self.unblock()
         wait_until(lambda: all(alive_peers(node) == 2 and not peers_over_tcp(node) for node in nodes), "gossip uses UDP again", 60)

@@ -20,7 +20,7 @@ ROUNDS = [
 QUEUE_ROUNDS = [["cut all", "partition", "kill"]]
 PURGE_ROUNDS = [["lose", "purge"], ["lose", "purge", "kill", "clock"], ["lose", "purge", "partition", "cut"]]
 # For each server.
-SOAK_WRITES, SOAK_FAULTS = 5_000, 150
+SOAK_WRITES, SOAK_FAULTS = map(int, os.environ.get("EDGENODE_TOTALS", "5000,150").split(","))
 
 
 @needs_root

@@ -182,7 +182,7 @@ class AlwaysRevalidate(MirrorScenario):
         self.origin.hook = lambda request: restored.wait(60) and None
         start = time.monotonic()
         self.pull(self.cache, OLD)
-        self.assertLess(time.monotonic() - start, 9)
+        self.assert_budget(time.monotonic() - start, 9)
         self.origin.add("team/app", "v1", NEW)
         restored.set()
         self.pull(self.cache, NEW)

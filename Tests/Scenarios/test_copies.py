@@ -6,12 +6,12 @@ import shutil
 import subprocess
 import sys
 import tarfile
-import unittest
 import zipfile
 from pathlib import Path
 
 from harness import ROOT, Node, wait_until
 from hosted_images import APP, DeletionScenario, hosted
+from requirements import needs_root
 from rollouts import RolloutScenario, fleet, pins
 from upstreams import Image
 
@@ -242,7 +242,7 @@ class Log(DeletionScenario):
         node.start()
         self.assertIn("has lost its end", alarms(node))
 
-    @unittest.skipUnless(os.geteuid() == 0, "mounting needs root")
+    @needs_root
     def test_a_full_disk_deletes_thousands_of_tags(self) -> None:
         if "HAS_OWN_MOUNTS" not in os.environ:
             words = ["unshare", "--mount", sys.executable, "-B", "-m", "unittest", self.id()]

@@ -121,12 +121,12 @@ class Silence(TagScenario):
         self.silence(self.registry)
         digest, seconds = timed(lambda: self.pull(two))
         self.assertEqual(digest, OLD.digest)
-        self.assertLess(seconds, 2.5)
+        self.assert_budget(seconds, 2.5)
         time.sleep(0.5)
         for node in one, two, three:
             reply, seconds = timed(lambda node=node: node.ask("GET", f"{APP}/manifests/prod"))
             self.assertEqual((reply.body, "Warning" in reply.headers), (OLD.manifest, True))
-            self.assertLess(seconds, 0.9)
+            self.assert_budget(seconds, 0.9)
 
         # The requests that were sent into the outage are still pending.
         self.registry.add("app", "prod", NEW)
@@ -147,7 +147,7 @@ class Silence(TagScenario):
         self.assertEqual(digest, OLD.digest)
         reply, more = timed(lambda: two.ask("GET", f"{APP}/blobs/{NEW.layer_digest}", LOGIN))
         self.assertEqual(reply.body, NEW.layer)
-        self.assertLess(seconds + more, 2)
+        self.assert_budget(seconds + more, 2)
 
     def test_a_node_whose_own_link_works_is_not_misled(self):
         one, two = self.start(2)
@@ -171,7 +171,7 @@ class Silence(TagScenario):
         self.registry.hook = lambda request: time.sleep(20) if "/manifests/" in request.path else None
         digest, seconds = timed(lambda: self.pull(two))
         self.assertEqual(digest, OLD.digest)
-        self.assertLess(seconds, 4.5)
+        self.assert_budget(seconds, 4.5)
 
     def test_tag_lists_include_the_neighbors_tags(self):
         one, two = self.start(2, STAFF)
@@ -232,7 +232,7 @@ class Modules(TagScenario):
         for path in "example.test/team/@v/list", "example.test/@v/list", "example.test/@latest":
             reply, seconds = timed(lambda path=path: node.ask("GET", f"/{path}"))
             self.expect(reply, 503)
-            self.assertLess(seconds, 0.95)
+            self.assert_budget(seconds, 0.95)
 
     @needs_tools("go/1.27.3")
     def test_go_gets_the_latest_cached_version(self):

@@ -7,11 +7,11 @@ import random
 import re
 import subprocess
 import sys
-import unittest
 
 from cluster import status
 from harness import ROOT, token, token_table, wait_until
 from layer_updates import APP
+from requirements import needs_browser
 from rollouts import RolloutScenario, site_of
 from upstreams import Image, Server
 
@@ -33,7 +33,7 @@ document.title = JSON.stringify({
 })"></iframe>"""
 
 
-@unittest.skipUnless(os.access("/usr/bin/chromium", os.X_OK), "needs Debian's chromium")
+@needs_browser
 class Pages(RolloutScenario):
     def add_sites(self, numbers):
         for number in sorted(numbers, key=lambda number: number != SILENT):

@@ -8,7 +8,6 @@ import json
 import re
 import time
 from collections import namedtuple
-from contextlib import suppress
 
 from company_network import CompanyNetwork
 from comparisons import (
@@ -24,7 +23,7 @@ from comparisons import (
     is_selected,
     rows_in_manual,
 )
-from harness import wait_until
+from harness import poll
 from machines import build_package
 from outside_world import SIGNING_REGISTRY
 from requirements import needs_tools
@@ -77,9 +76,7 @@ class Cache:
         return any(line.startswith(f"{name} ") and "incomplete" not in line for line in self.node_machine.run(f"edgenode ls {name}", check=False).splitlines())
 
     def gets(self, name, seconds=15):
-        with suppress(AssertionError):
-            return wait_until(lambda: self.has(name), f"{name} is cached", seconds)
-        return False
+        return poll(lambda: self.has(name), seconds)
 
     def explanation(self, cell, words):
         """Returns a line of the setup's output, or a problem, that has one of `words` and concerns the cell's client or no particular one."""

@@ -83,7 +83,7 @@ class Firewalled(Scenario):
         result, seconds = self.go_get(proxies, modules)
         print(f"{self.id()}: go get took {seconds:.1f} s")
         self.assertEqual(result.returncode, 0, result.stderr)
-        self.assertLess(seconds, ONE_WAIT_AND_GO)
+        self.assert_budget(seconds, ONE_WAIT_AND_GO)
 
     def expect_one_wait(self, node, path=f"/{MODULES[0]}/@v/v1.0.0.zip"):
         start = time.monotonic()
@@ -91,7 +91,7 @@ class Firewalled(Scenario):
         seconds = time.monotonic() - start
         print(f"{self.id()}: the first request took {seconds:.1f} s")
         self.expect(reply, 503)
-        self.assertLess(seconds, ONE_WAIT)
+        self.assert_budget(seconds, ONE_WAIT)
 
 
 class OneNode(Firewalled):

@@ -162,7 +162,7 @@ class SavedCredentials(PrivateScenario):
         self.registry.down, self.registry.hook = False, lambda request: time.sleep(60)
         start = time.monotonic()
         self.pull(node, "report")
-        self.assertLess(time.monotonic() - start, 25)
+        self.assert_budget(time.monotonic() - start, 25)
 
     def test_old_hashes_of_a_release_last_only_for_kept_images(self):
         node = self.node(self.table + f'[access]\noffline_grace = "1s"\n[keep]\nimages = ["{HOST}/shop/till:1"]\ninterval = "1s"\n')

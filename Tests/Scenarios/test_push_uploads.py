@@ -132,9 +132,8 @@ class PushUploads(FullStores):
             return error(416, "BLOB_UPLOAD_INVALID") if size and size > 4 * MIB else None
 
         self.start(breaks=[None, MIB], refuse=refuse)
-        if self.fills_stores:
-            # Evicting nearly all of the 48 MiB also grows the logs of the store's databases.
-            leave_room(self.site, 12 * MIB)
+        # Evicting nearly all of the 48 MiB also grows the logs of the store's databases.
+        leave_room(self.site, 12 * MIB)
         self.deliver(image_of(44 * MIB))
         self.assertEqual(self.registry.sizes("refused"), [44])
         self.assertEqual(self.registry.sizes("accepted"), [2] * 4 + [4] * 9)

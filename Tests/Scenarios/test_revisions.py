@@ -78,7 +78,9 @@ class History(RevisionScenario):
         self.create()
         self.activates("shop-a", 2)
         # The link also carries the site's reports.
-        self.assertAlmostEqual((shop.link.count - before) / plan["estimate"]["wan_bytes"], 1.25, delta=0.3)
+        share = (shop.link.count - before) / plan["estimate"]["wan_bytes"]
+        self.assertGreater(share, 0.95)
+        self.assert_budget(share, 1.55)
 
     def test_two_operators(self):
         self.office(Image("a"))

@@ -123,12 +123,21 @@ class RunnerTests(RunnerCase):
             self.expect(result, int(ci), "1 skipped: needs root", "sudo", "1 passed, 0 failed, 1 skipped")
             self.assertEqual("UNEXPECTED SKIP: M.A/skips(): needs root" in result[1], ci)
 
-    def test_system_tests_and_slow_suites_can_be_left_out(self) -> None:
-        tests = "M.A/a() M.ModelTests/a() ClientTests.A/a() ClientTests.A/b() ClusterTests.A/a()"
-        self.expect(self.run_tests(tests), 0, "5 passed")
-        self.expect(self.run_tests(tests, "--unit"), 0, "2 passed", "not selected: 3 ")
-        self.expect(self.run_tests(tests, "--unit", "--quick"), 0, "1 passed", "not selected: 4 ")
-        self.expect(self.run_tests(tests, "--unit", "--only", "Cluster"), 1, "run only in make test")
+    def test_each_target_has_its_own_tests(self) -> None:
+        # The requirements of these two suites are read from their sources.
+        tests = "M.A/a() M.ModelTests/a() ClientTests.A/a() ClientTests.ContainerTests/Pulls/a() ClusterTests.ClusterTests/a()"
+        self.expect(self.run_tests(tests, "--target", "test"), 0, "3 passed", "2 not selected: make test-system runs them")
+        self.expect(self.run_tests(tests, "--target", "test-system"), 0, "2 passed", "3 not selected: make test runs them")
+        self.expect(self.run_tests(tests, "--target", "test", "--target", "test-system"), 0, "5 passed")
+        self.expect(self.run_tests(tests, "--target", "check"), 0, "2 passed", "1 not selected: make test runs")
+        self.expect(self.run_tests(tests, "--target", "check", "--quick"), 0, "1 passed", "2 not selected: make test runs")
+        self.expect(self.run_tests(tests, "--target", "test", "--only", "Cluster"), 1, "Run the matching tests with make test-system.")
+
+    def test_a_failure_and_an_unexpected_skip_belong_to_their_target(self) -> None:
+        tests = "M.A/a() ClusterTests.ClusterTests/skips() ClusterTests.ClusterTests/crashes()"
+        self.expect(self.run_tests(tests, "--target", "test"), 0, "1 passed, 0 failed, 0 skipped")
+        self.expect(self.run_tests(tests), 1, "repeat: make test-system only='ClusterTests")
+        self.expect(self.run_tests(tests, "--target", "test-system", "--skip", "crashes"), 1, "UNEXPECTED SKIP: ClusterTests.ClusterTests/skips()")
 
     def test_an_expected_skip_is_counted_by_its_reason(self) -> None:
         result = self.run_tests("M.A/skips()", skips="# comment\n\nA/skips() long run\n")
@@ -185,6 +194,29 @@ class RunnerTests(RunnerCase):
             """
         result = self.run_scenarios(test_a=first, test_b="from test_a import A\nclass B(A): pass")
         self.expect(result, 0, "Scenarios.test_a.A: 2 passed", "Scenarios.test_b.B: 2 passed", "5 passed, 0 failed")
+
+    def test_a_scenario_belongs_to_the_target_that_meets_its_requirements(self) -> None:
+        module = f"""
+            import sys
+            sys.path.append("{RUNNER.parents[1]}/Tests/Scenarios")
+            from requirements import needs_root, needs_tools, system_requirement
+            @needs_root
+            class Root(TestCase):
+                def test_a(self): pass
+            class Derived(Root): pass
+            class Mixed(TestCase):
+                def test_plain(self): pass
+                @needs_tools("go/absent")
+                def test_go(self): pass
+                @needs_tools("go/absent", "checkers/bin/helm")
+                def test_helm(self): pass
+                @system_requirement(True, "is met")
+                def test_met(self): pass
+            """
+        result = self.run_scenarios("--target", "test", test_a=module, test_b="import absent_module")
+        self.expect(result, 1, "test_a.Mixed: 1 passed, 0 failed, 1 skipped", "4 not selected: make test-system", "FAILED: Scenarios.test_b")
+        result = self.run_scenarios("--target", "test-system", test_a=module, test_b="import absent_module")
+        self.expect(result, 1, "test_a.Mixed: 1 passed, 0 failed, 1 skipped", "test_a.Derived: ", "3 not selected: make test ", "FAILED: Scenarios.test_b")
 
     def test_scenarios_get_every_variable_that_they_read(self) -> None:
         sources = "".join(path.read_text() for path in (RUNNER.parents[1] / "Tests/Scenarios").rglob("*.py"))

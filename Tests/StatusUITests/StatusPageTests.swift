@@ -89,7 +89,7 @@ struct StatusPageTests {
     @Test(
         .enabled(
             if: FileManager.default.isExecutableFile(atPath: "/usr/bin/chromium"),
-            "needs a browser: sudo apt-get install chromium"),
+            "needs chromium, which make test-system installs"),
         arguments: [false, true])
     func fitsAllViewportsInBothColorSchemes(isDark: Bool) async throws {
         let folder = FileManager.default.temporaryDirectory.appending(path: "page-\(UUID().uuidString)")

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 /// What a client does when its mirror has not got what it wants: the wire log behind docs/clients.md.
-/// `EDGENODE_SOAK=1 swift test --filter ContainerTests.Fallback` measures it again, as root after `make test`.
+/// `EDGENODE_SOAK=1 swift test --filter ContainerTests.Fallback` measures it again, after `make test-system`.
 extension ContainerTests {
     @Suite("Fallback to the registry", .timeLimit(.minutes(10)))
     struct Fallback {

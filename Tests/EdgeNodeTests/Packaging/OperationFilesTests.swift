@@ -40,7 +40,7 @@ struct OperationFilesTests {
     @Test(
         .enabled(
             if: access(helm, X_OK) == 0,
-            "needs helm: install micromamba (https://mamba.readthedocs.io) and run make test"
+            "needs helm: install micromamba (https://mamba.readthedocs.io) and run make test-system"
         ))
     func chartRendersDefaultAndFullyConfiguredManifests() async throws {
         let lint = try await run(Self.helm, "lint", "--strict", file("kubernetes/chart"))

@@ -43,14 +43,14 @@ struct TestImage: Sendable {
     static func bytes(_ digest: String) throws -> [UInt8] {
         let path = layout + "/blobs/" + digest.replacingOccurrences(of: ":", with: "/")
         guard let data = FileManager.default.contents(atPath: path) else {
-            throw TestFailure("\(path) is missing: run scripts/setup-tests.sh")
+            throw TestFailure("\(path) is missing: run make test-system")
         }
         return Array(data)
     }
 
     static func named(_ name: String) throws -> TestImage {
         guard let index = FileManager.default.contents(atPath: layout + "/index.json") else {
-            throw TestFailure("there are no images: run scripts/setup-tests.sh")
+            throw TestFailure("there are no images: run make test-system")
         }
         let key = "org.opencontainers.image.ref.name"
         let entries = try JSONDecoder().decode(Index.self, from: index).manifests
