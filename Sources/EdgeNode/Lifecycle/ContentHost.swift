@@ -1,4 +1,5 @@
 import DeltaTransfer
+import GoProxyCore
 import Gossip
 import Holds
 import Hosting
@@ -6,15 +7,26 @@ import Logging
 import NodeCluster
 import NodeConfig
 import NodeHealth
+import OCIClient
 import PeerExchange
 import Problems
+import ProxyFront
 import PullThrough
 import StatusReport
 import Support
 
 /// Content that has no upstream, as the cache sees it. Hosting provides it.
 package protocol ContentHost: AnyObject, Sendable {
-    var service: HostingService { get }  // SEAM(front) SEAM(admin)
+    var service: HostingService { get }  // SEAM(admin)
+
+    /// Returns what handles pushes and hosted repositories under one configuration.
+    /// - Parameter source: the upstream registries.
+    func imageHost(source: any RegistrySource, settings: RegistryServerSettings, logger: Logger)
+        -> any ImageHost
+    /// Returns what handles published modules under one configuration.
+    func moduleHost(storingWith intake: ModuleImporter) -> any ModuleHost
+    /// The names under which peers may request the host's own documents.
+    var sharedNames: any NameSharing { get }
 
     /// Answers a peer's request about hosted content.
     func answer(_ request: [UInt8], from peer: PeerName) async -> PeerReply

@@ -179,7 +179,7 @@ package final class NodeComponents: Sendable {
             self?.presentFront(peer)
         }
         let content = StoreContent(
-            persistent.coordinator, names: .all, tunnelServer: front,
+            persistent.coordinator, names: persistent.sharedNames, tunnelServer: front,
             hosting: { [host = persistent.host] in await host?.answer($0, from: $1) ?? .unsupported },
             deltas: { [deltas = persistent.deltas] in await deltas.answer($0, from: $1, content: $2) },
             logger: logger
@@ -202,7 +202,8 @@ package final class NodeComponents: Sendable {
         }
         zone.withLock { $0 = components }
         try await cluster.serve(
-            content, inventory: cluster.inventory(of: persistent.store, logger: logger),
+            content,
+            inventory: cluster.inventory(of: persistent.store, names: persistent.sharedNames, logger: logger),
             link: persistent.bandwidth.link)
     }
 

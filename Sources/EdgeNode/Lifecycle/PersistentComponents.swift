@@ -15,6 +15,7 @@ import NodeEnvironment
 import NodeLogging
 import PeerExchange
 import Prefetch
+import ProxyFront
 import PullThrough
 import StatusReport
 import StatusUI
@@ -60,8 +61,9 @@ package struct PersistentComponents: Sendable {
     /// Nil on a client node, whose store is no part of its site.
     let survey: SiteSurvey?
 
-    var hosting: HostingService { host!.service }  // SEAM(front) SEAM(admin)
+    var hosting: HostingService { host!.service }  // SEAM(admin)
     var store: ChunkStore { coordinator.store }
+    var sharedNames: SharedNames { .all(hosted: host?.sharedNames) }
     /// The prefix of the node's key, by which other nodes identify it.
     var shortKey: String { nodeKey.id.short }
 

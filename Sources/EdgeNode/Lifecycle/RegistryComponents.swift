@@ -1,7 +1,5 @@
 import ChunkStore
-import FleetSiteJoin
 import HTTPFront
-import Hosting
 import Logging
 import NodeConfig
 import NodeEnvironment
@@ -77,7 +75,8 @@ struct RegistryComponents: Sendable {
             directory: directory, source: client, coordinator: coordinator, access: accessControls.access,
             policy: accessControls.policy, verifiedCredentials: accessControls.verifiedCredentials,
             settings: settings, audit: persistent.audit, failures: persistent.failures,
-            hosting: persistent.hosting,
+            deltas: persistent.deltas,
+            host: persistent.host?.imageHost(source: client, settings: settings, logger: logger),
             pulls: configuration.completesImages ? persistent.completer.pulls : nil,
             tags: persistent.releasedTags,
             logger: logger)

@@ -92,7 +92,9 @@ package struct ServingComponents: Sendable {
             pool: pool,
             sumAuthority: sums, sumDatabases: sums, access: accessControls.access,
             policy: accessControls.policy, audit: audit,
-            failures: failures, hosting: persistent.hosting, logger: output.logger("go"))
+            failures: failures, deltas: persistent.deltas,
+            host: persistent.host.map { host in { host.moduleHost(storingWith: $0) } },
+            logger: output.logger("go"))
         await modules.prepare()
         registry = try RegistryComponents(
             configuration, secrets: secrets, accessControls: accessControls, pool: pool, over: persistent)
@@ -186,7 +188,7 @@ package struct ServingComponents: Sendable {
         return content
     }
 
-    private var imageGate: NameGate? { gated(registry.responder, .images(registry.directory)) }
+    private var imageGate: NameGate? { gated(registry.responder, .images(registry.responder)) }
 
     private var moduleGate: NameGate? {
         gated(

@@ -36,7 +36,7 @@ struct ZoneComponents: Sendable {
             case .invitation, .memberList: false
             }
         view = ZoneView(
-            network: cluster.network, store: persistent.store, names: .all,
+            network: cluster.network, store: persistent.store, names: persistent.sharedNames,
             rule: CopyRule(copies: configuration.cluster.copies),
             historyFile: cluster.files.path + "/uptime.json", isOneSite: isOneSite, logger: logger)
         eviction = ZoneEviction(coordinator: persistent.coordinator, view: view)

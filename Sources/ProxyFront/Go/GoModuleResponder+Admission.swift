@@ -11,7 +11,7 @@ import Upstream
 /// known.
 extension GoModuleResponder {
     /// Calls `next` if the client is admitted to the module.
-    func admitting(
+    package func admitting(
         _ request: Request, to module: ModulePath, _ next: @escaping @Sendable (Admission) -> Answer
     ) -> Answer {
         admitting(access.admit(request, to: .module(module)), request, to: module, next)

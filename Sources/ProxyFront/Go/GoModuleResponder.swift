@@ -1,13 +1,11 @@
 import Access
 import ChunkStore
+import DeltaTransfer
 import GoModule
 import GoProxyCore
 import HTTPFront
-import HostedLog
-import Hosting
 import Logging
 import PullThrough
-import Replication
 import StatusReport
 import Support
 import Upstream
@@ -34,7 +32,7 @@ public final class GoModuleResponder: Responder {
     let deltas: ZipDeltaEndpoint?
     let sumDatabases: SumDBs?
     /// Accepts published modules. Nil if this node hosts none.
-    let publisher: ModulePublisher?
+    let host: (any ModuleHost)?
     private let targets = RequestTargetCache<GoTarget>()
     private let openFiles: PublicFileCache
     /// The pins that the node sets for itself. Evicting a checksum would let the next upstream redefine a
@@ -47,12 +45,13 @@ public final class GoModuleResponder: Responder {
     ///   - access: decides which client may read which module.
     ///   - policy: decides which modules may be served at all.
     ///   - failures: records the requests that fail.
+    ///   - host: returns the host of the published modules, which stores them through the importer.
     package init(
         _ configuration: GoModuleConfiguration, coordinator: FetchCoordinator, pool: UpstreamPool,
         sumAuthority: any SumAuthority, sumDatabases: SumDBs? = nil,
         access: any AccessControl = AccessRules.open, policy: any PolicyControl = NoPolicy(),
         audit: any AuditLog = NoAuditLog(), failures: ServingFailures = ServingFailures(),
-        hosting: HostingService? = nil, logger: Logger
+        deltas: DeltaService? = nil, host: ((ModuleImporter) -> any ModuleHost)? = nil, logger: Logger
     ) {
         self.configuration = configuration
         self.failures = failures
@@ -62,7 +61,7 @@ public final class GoModuleResponder: Responder {
         self.audit = audit
         self.logger = logger
         self.sumDatabases = sumDatabases
-        deltas = hosting?.deltas.map { ZipDeltaEndpoint(sender: $0.sender, store: coordinator.store) }
+        self.deltas = deltas.map { ZipDeltaEndpoint(sender: $0.sender, store: coordinator.store) }
         openFiles = PublicFileCache(configuration, access, policy)
         let check = SumCheck(
             authority: sumAuthority, pins: PinnedSums(store: coordinator.store, clock: coordinator.clock),
@@ -82,13 +81,13 @@ public final class GoModuleResponder: Responder {
             queriesFreshFor: configuration.queriesFreshFor ?? configuration.freshFor,
             gitFreshFor: configuration.gitFreshFor ?? configuration.freshFor,
             responseTimeout: configuration.responseTimeout, logger: logger)
-        if let sumDatabases, let hosting, !configuration.hosted.isEmpty {
+        if let sumDatabases, let host, !configuration.hosted.isEmpty {
             let intake = ModuleImporter(
                 store: coordinator.store, sums: sumDatabases, privateModules: configuration.privateModules,
                 clock: coordinator.clock, unverified: sources.unverified, audit: audit, logger: logger)
-            publisher = ModulePublisher(intake, content: hosting.content, clock: coordinator.clock)
+            self.host = host(intake)
         } else {
-            publisher = nil
+            self.host = nil
         }
         names = NamePuller(
             NamePuller.Settings(
@@ -150,7 +149,7 @@ public final class GoModuleResponder: Responder {
 
     public func respond(to request: Request) -> Answer {
         guard request.method == .get || request.method == .head else {
-            if request.method == .put, let publisher { return publish(request, by: publisher) }
+            if request.method == .put, let host { return host.publish(request, at: self) }
             return .now(
                 .text(.methodNotAllowed, "only GET and HEAD are allowed", headers: ["Allow": "GET, HEAD"])
             )
@@ -332,7 +331,7 @@ public final class GoModuleResponder: Responder {
             }
             cached?.reference = shown
         }
-        if publisher != nil, sources.upstreams.isHosted(resource.module) {
+        if host != nil, sources.upstreams.isHosted(resource.module) {
             if let content = await hosted(resource, admission) { return .content(content, stale: nil) }
             if cached == nil, !mayFetchFromPeers(resource) {
                 return .failure(failed(.notCached, resource, admission))

@@ -1,12 +1,14 @@
 import GoProxyCore
 import PullThrough
-import Replication
 
 extension SharedNames {
     /// The shared names of every protocol that the node serves.
-    package static let all = SharedNames([
-        ModuleNames(), SumDBNames(), ImageNames(), ImageListNames(list: .tags),
-        ImageListNames(list: .referrers), ReplicationDocuments(),
-        NegativeEntryNames(),
-    ])
+    /// - Parameter hosted: the names that hosting adds.
+    package static func all(hosted: (any NameSharing)? = nil) -> SharedNames {
+        let protocols: [(any NameSharing)?] = [
+            ModuleNames(), SumDBNames(), ImageNames(), ImageListNames(list: .tags),
+            ImageListNames(list: .referrers), hosted, NegativeEntryNames(),
+        ]
+        return SharedNames(protocols.compactMap { $0 })
+    }
 }

@@ -11,14 +11,14 @@ import Support
 import Upstream
 
 /// Serves `blobs/<digest>`.
-final class BlobEndpoint: Sendable {
+package final class BlobEndpoint: Sendable {
     /// A blob that the client may read.
-    enum Found {
+    package enum Found {
         case body(FetchCoordinator.Opened)
         /// The result of a HEAD request for a blob that is not cached.
         case metadata(size: Int64?, Visibility, Response.Source)
 
-        init(_ content: NamedContent) { self = .body(.cached(content.reference, content.object)) }
+        package init(_ content: NamedContent) { self = .body(.cached(content.reference, content.object)) }
     }
 
     private let source: any RegistrySource
@@ -67,7 +67,7 @@ final class BlobEndpoint: Sendable {
     }
 
     /// Finds a blob or starts its download. Does not consult the policy.
-    func lookUp(_ digest: Digest, _ admitted: AdmittedRequest) async throws(RegistryError) -> Found {
+    package func lookUp(_ digest: Digest, _ admitted: AdmittedRequest) async throws(RegistryError) -> Found {
         let repository = admitted.repository
         let name = repository.referenceName(of: digest)
         // The lookups below report an unreadable index.
@@ -258,7 +258,7 @@ final class BlobEndpoint: Sendable {
 
     // MARK: responses
 
-    func serve(_ found: Found, _ digest: Digest, _ admitted: AdmittedRequest) -> Response {
+    package func serve(_ found: Found, _ digest: Digest, _ admitted: AdmittedRequest) -> Response {
         var headers = RegistryResponses.headers(digest, type: MediaType.octets)
         switch found {
         case .body(.cached(let link, let object)):

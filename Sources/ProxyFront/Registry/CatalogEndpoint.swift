@@ -1,11 +1,9 @@
 import Access
 import ChunkStore
 import HTTPFront
-import HostedLog
 import Logging
 import OCI
 import RegistryCore
-import Replication
 import Routing
 import Support
 
@@ -18,7 +16,7 @@ struct CatalogEndpoint: Sendable {
 
     let directory: RegistryDirectory
     let store: ChunkStore
-    let hosted: LocalReplica
+    let host: (any ImageHost)?
     let access: any AccessControl
     let logger: Logger
 
@@ -63,10 +61,7 @@ struct CatalogEndpoint: Sendable {
     private func isShown(_ stored: CachedRepository, to request: Request) async -> Bool {
         guard let repository = stored.location.value else { return false }
         // An emptied hosted repository keeps links to its layers until garbage collection.
-        let group = HostedGroup(repository)
-        if hosted.tables.registry(of: group) != nil, !hosted.read({ $0.uses.isUsed(by: group) }) {
-            return false
-        }
+        if host?.isEmptied(repository) == true { return false }
         let verdict = await access.admit(request, to: .repository(repository)).verdict()
         return (try? verdict.get())?.withinScope.includes(stored.access) ?? false
     }

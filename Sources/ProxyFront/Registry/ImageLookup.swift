@@ -1,6 +1,5 @@
 import Access
 import HTTPFront
-import Hosting
 import OCI
 import Prefetch
 import PullThrough
@@ -18,7 +17,7 @@ struct ImageLookup: Sendable {
     let manifests: ManifestEndpoint
     let blobs: BlobEndpoint
     let lists: ListEndpoint
-    let hosted: PushEndpoint?
+    let hosted: (any HostedEndpoint)?
     let audit: any AuditLog
     let failures: ServingFailures
     /// Set only for the lookups of `[keep]`.
@@ -27,11 +26,11 @@ struct ImageLookup: Sendable {
     var nodeAdmission: Admission?
 
     /// Returns nil for a mirrored repository.
-    private func host(of admitted: AdmittedRequest) async throws(RegistryError) -> PushEndpoint? {
+    private func host(of admitted: AdmittedRequest) async throws(RegistryError) -> (any HostedEndpoint)? {
         guard admitted.upstream.hosted != nil, let hosted else { return nil }
         // Checked first, so that missing content gets the same error.
         guard admitted.admission.includesPrivate else { throw admitted.privacyError }
-        await hosted.content.replicator.waitUntilReady()
+        await hosted.waitUntilReady()
         return hosted
     }
 

@@ -9,13 +9,23 @@ import Support
 import Upstream
 
 /// Serves `tags/list` and `referrers/<digest>`.
-final class ListEndpoint: Sendable {
+package final class ListEndpoint: Sendable {
     /// The entries of a list that the client may see.
-    struct Found<Entry> {
-        var entries: [Entry] = []
-        var hasMore = false
-        var access = Visibility.private
+    package struct Found<Entry> {
+        var entries: [Entry]
+        var hasMore: Bool
+        var access: Visibility
         var stale: Staleness?
+
+        package init(
+            entries: [Entry] = [], hasMore: Bool = false, access: Visibility = .private,
+            stale: Staleness? = nil
+        ) {
+            self.entries = entries
+            self.hasMore = hasMore
+            self.access = access
+            self.stale = stale
+        }
     }
 
     private let source: any RegistrySource

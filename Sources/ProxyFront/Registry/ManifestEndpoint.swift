@@ -4,12 +4,11 @@ import OCI
 import Prefetch
 import PullThrough
 import RegistryCore
-import Replication
 import Support
 import Upstream
 
 /// Serves `manifests/<reference>`.
-final class ManifestEndpoint: Sendable {
+package final class ManifestEndpoint: Sendable {
     /// A manifest that the client may read and that the policy allows.
     typealias Found = (content: NamedContent, stale: Staleness?)
 
@@ -291,7 +290,7 @@ final class ManifestEndpoint: Sendable {
         return digest
     }
 
-    func serve(_ content: NamedContent, _ admitted: AdmittedRequest, stale: Staleness? = nil) async
+    package func serve(_ content: NamedContent, _ admitted: AdmittedRequest, stale: Staleness? = nil) async
         -> Response
     {
         let (reference, digest) = (content.reference, await record(content, admitted))

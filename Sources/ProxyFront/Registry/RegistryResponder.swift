@@ -2,7 +2,6 @@ import Access
 import ChunkStore
 import DeltaTransfer
 import HTTPFront
-import Hosting
 import Logging
 import OCI
 import OCIClient
@@ -20,21 +19,21 @@ import Upstream
 /// A cache hit is served on the event loop. Anything that must wait runs as a task, and its downloads belong
 /// to `FetchCoordinator` or `NamePuller`, not to the request.
 public final class RegistryResponder: Responder {
-    private let directory: RegistryDirectory
+    let directory: RegistryDirectory
     private let access: any AccessControl
     private let source: any RegistrySource
     private let names: NamePuller
-    private let manifests: ManifestEndpoint
-    private let blobs: BlobEndpoint
+    package let manifests: ManifestEndpoint
+    package let blobs: BlobEndpoint
     let lookup: ImageLookup
     let copies: ImageCopies
     private let attestations: AttestationReferrers
     private let catalog: CatalogEndpoint
     private let deltas: DeltaEndpoint?
     /// Handles the registries that accept pushes. Nil if there are none.
-    private let hosted: PushEndpoint?
-    /// The pushes queued for upstream registries, including those accepted under an earlier configuration.
-    private let queue: PushQueue
+    let hosted: (any HostedEndpoint)?
+    /// Nil in a program without hosting.
+    let host: (any ImageHost)?
     private let logins: LoginCheck
     private let audit: any AuditLog
     /// Nil unless the node completes the images that its clients pull.
@@ -53,23 +52,19 @@ public final class RegistryResponder: Responder {
         access: any AccessControl, policy: any PolicyControl = NoPolicy(),
         verifiedCredentials: VerifiedCredentialCache = VerifiedCredentialCache(),
         settings: RegistryServerSettings = RegistryServerSettings(), audit: any AuditLog = NoAuditLog(),
-        failures: ServingFailures = ServingFailures(), hosting: HostingService, pulls: PullTracker? = nil,
+        failures: ServingFailures = ServingFailures(), deltas: DeltaService? = nil,
+        host: (any ImageHost)? = nil, pulls: PullTracker? = nil,
         tags: TagAuthoritySlot = TagAuthoritySlot(),
         logger: Logger
     ) {
         self.pulls = pulls
         (self.directory, self.access, self.source, self.audit) = (directory, access, source, audit)
         let connections = source as? any RegistryConnections
-        queue = PushQueue(
-            source: source, connection: { connections?.connection(to: $0) }, coordinator: coordinator,
-            logins: PushCredentialStore(path: settings.pushCredentials), backlog: hosting.uploads.backlog,
-            deltas: hosting.deltas,
-            audit: audit,
-            logger: logger)
+        self.host = host
         logins = LoginCheck(
-            registries: settings.loginRegistries, connection: queue.connection,
+            registries: settings.loginRegistries, connection: { connections?.connection(to: $0) },
             verifiedCredentials: verifiedCredentials.cache(for: .login))
-        let manifestStore = ManifestStore(coordinator: coordinator, pushes: queue, logger: logger)
+        let manifestStore = ManifestStore(coordinator: coordinator, pushes: host, logger: logger)
         let rights = RepositoryAccess(
             access: access, policy: policy, verifiedCredentials: verifiedCredentials,
             manifestStore: manifestStore)
@@ -94,15 +89,11 @@ public final class RegistryResponder: Responder {
             source: source, access: rights, refusals: refusals, names: names, coordinator: coordinator,
             freshFor: settings.listsFreshFor, logger: logger)
         catalog = CatalogEndpoint(
-            directory: directory, store: coordinator.store, hosted: hosting.content.hosted, access: access,
+            directory: directory, store: coordinator.store, host: host, access: access,
             logger: logger)
-        hosted =
-            directory.upstreams.contains { $0.pushRegistry != nil }
-            ? PushEndpoint(
-                directory: directory, manifestStore: manifestStore, rights: rights,
-                pushers: verifiedCredentials.cache(for: .push),
-                service: hosting, pushes: queue, audit: audit,
-                logger: logger) : nil
+        hosted = host?.endpoint(
+            directory: directory, manifestStore: manifestStore, rights: rights,
+            pushers: verifiedCredentials.cache(for: .push))
         lookup = ImageLookup(
             directory: directory,
             discovery: RegistryDiscovery(
@@ -112,7 +103,7 @@ public final class RegistryResponder: Responder {
             hosted: hosted, audit: audit, failures: failures)
         copies = ImageCopies(directory: directory, policy: policy, manifestStore: manifestStore)
         attestations = AttestationReferrers(lookup: lookup, manifestStore: manifestStore)
-        deltas = hosting.deltas.map { [lookup] in
+        self.deltas = deltas.map { [lookup] in
             DeltaEndpoint(sender: $0.sender, store: coordinator.store, lookup: lookup)
         }
     }
@@ -122,21 +113,18 @@ public final class RegistryResponder: Responder {
     }
 
     /// Delivers queued pushes until the task is cancelled.
-    public func maintain() async { await queue.run() }
+    public func maintain() async { await host?.deliverPushes() }
 
     /// The undelivered pushes of each upstream registry, by name.
-    public var pushes: [String: NodeStatus.Registry.Pushes] { queue.states }
+    public var pushes: [String: NodeStatus.Registry.Pushes] { host?.pushes ?? [:] }
 
     /// The number of manifest and list lookups that are waiting for a fetch, including those that share one.
     package var pendingLookups: Int { names.waiterCount }
 
-    /// Drops the blobs that were uploaded for upstream registries more than `age` ago and never got a manifest.
-    package func sweepPushes(after age: Duration) async { await queue.sweep(after: age) }
-
     public func respond(to request: Request) -> Answer {
         guard request.method == .get || request.method == .head else {
             guard let hosted else { return .now(withRegistryHeaders(.readOnly, namespace: nil)) }
-            return answer(request, by: hosted)
+            return hosted.respond(to: request, at: self)
         }
         if let target = targets.meaning(of: request) { return answer(target, request) }
         if request.target == RegistryToken.path,
@@ -156,7 +144,7 @@ public final class RegistryResponder: Responder {
         do throws(RegistryError) {
             asked = try RegistryRequest(target: request.target, query: request.query)
         } catch {
-            if error.code == .blobUploadUnknown, let hosted { return answer(request, by: hosted) }
+            if error.code == .blobUploadUnknown, let hosted { return hosted.respond(to: request, at: self) }
             return .now(withRegistryHeaders(error, namespace: nil))
         }
         switch asked.endpoint {
@@ -243,11 +231,11 @@ public final class RegistryResponder: Responder {
             return .now(withRegistryHeaders(error, namespace: admitted.target.namespace))
         }
         if let hosted, PushProbe.matches(admitted) {
-            let probe = PushProbe(hosted: hosted, source: source, manifests: manifests, blobs: blobs)
             return .later {
                 do throws(RegistryError) {
                     return self.withRegistryHeaders(
-                        try await probe.answer(admitted), namespace: admitted.target.namespace)
+                        try await hosted.answer(probe: admitted, at: self),
+                        namespace: admitted.target.namespace)
                 } catch {
                     return self.withRegistryHeaders(error, namespace: admitted.target.namespace)
                 }
@@ -296,40 +284,7 @@ public final class RegistryResponder: Responder {
         }
     }
 
-    /// Answers push-related requests.
-    private func answer(_ request: Request, by hosted: PushEndpoint) -> Answer {
-        let asked: HostedRequest
-        do throws(RegistryError) { asked = try HostedRequest(request) } catch {
-            return .now(withRegistryHeaders(error, namespace: nil))
-        }
-        let (repository, upstream): (Repository, RegistryUpstream)
-        do throws(RegistryDirectoryError) {
-            (repository, upstream) = try directory.resolve(path: asked.path, namespace: asked.namespace)
-        } catch {
-            return .now(withRegistryHeaders(RegistryError(error), namespace: asked.namespace))
-        }
-        guard let registry = upstream.pushRegistry else {
-            if case .status = asked.action {
-                return .now(withRegistryHeaders(.noUpload, namespace: asked.namespace))
-            }
-            return .now(withRegistryHeaders(.readOnly, namespace: asked.namespace))
-        }
-        return admitted(request, to: .repository(repository), asked.namespace) { admission in
-            let admitted = AdmittedChange(
-                request: request, asked: asked, repository: repository, registry: registry,
-                admission: admission)
-            if let refusal = admitted.refusal {
-                self.audit.record(
-                    AuditEvent(.deny, "\(repository)", client: request.client, reason: refusal.message))
-                return .now(self.withRegistryHeaders(refusal, namespace: asked.namespace))
-            }
-            return .later {
-                self.withRegistryHeaders(await hosted.answer(admitted), namespace: asked.namespace)
-            }
-        }
-    }
-
-    private func admitted(
+    package func admitted(
         _ request: Request, to resource: AccessResource, _ namespace: String?,
         _ next: @escaping @Sendable (Admission) -> Answer
     ) -> Answer {
@@ -435,11 +390,11 @@ public final class RegistryResponder: Responder {
         return error.response
     }
 
-    private func withRegistryHeaders(_ error: RegistryError, namespace: String?) -> Response {
+    package func withRegistryHeaders(_ error: RegistryError, namespace: String?) -> Response {
         withRegistryHeaders(error.response, namespace: namespace)
     }
 
-    private func withRegistryHeaders(_ response: Response, namespace: String?) -> Response {
+    package func withRegistryHeaders(_ response: Response, namespace: String?) -> Response {
         var response = response
         RegistryResponses.finish(&response.headers, namespace: namespace)
         return response

@@ -2,7 +2,7 @@ import ChunkStore
 import Logging
 import Problems
 import PullThrough
-import Replication
+import RegistryCore
 import Support
 import Synchronization
 import Upstream
@@ -28,7 +28,7 @@ final class TagRegressionCheck: Sendable {
         guard let time, let known = cached.tagTime, time < known, cached.origin.text.hasPrefix(upstream)
         else { return }
         // The upstream may have deleted the tag and forgotten the deletion.
-        if time == 0, coordinator.age(of: cached) >= ReplicatedContent.tombstoneLifetime { return }
+        if time == 0, coordinator.age(of: cached) >= Reference.tombstoneLifetime { return }
         let isNew = reported.withLock { reported in
             if reported.count >= Self.reportedLimit { reported = [:] }
             return reported.updateValue(known, forKey: cached.name) != known

@@ -3,7 +3,6 @@ import DeltaTransfer
 import GoModule
 import GoProxyCore
 import HTTPFront
-import Hosting
 import OCI
 import PullThrough
 import RegistryCore
@@ -45,7 +44,7 @@ package struct NameCheck: Sendable {
 /// parent has ever reported its names (docs/reference/parents.md). Cache hits are not checked.
 package struct NameGate: Responder {
     package enum Content: Sendable {
-        case images(RegistryDirectory)
+        case images(RegistryResponder)
         /// - Parameter bypassesParents: whether modules or checksums are requested from sources other than
         ///   the parents.
         case modules(GoModuleResponder, databases: [String], bypassesParents: Bool)
@@ -168,7 +167,9 @@ package struct NameGate: Responder {
             let target = DeltaRoute.blobTarget(of: request.target) ?? request.target
             return (try? RegistryRequest(target: target, query: request.query)).flatMap(guess)
         }
-        guard let asked = try? HostedRequest(request), asked.namespace == nil else { return nil }
+        guard case .images(let images) = content, let asked = images.hosted?.target(of: request),
+            asked.namespace == nil
+        else { return nil }
         return guess(path: asked.path, nil)
     }
 
@@ -179,8 +180,8 @@ package struct NameGate: Responder {
     }
 
     private func guess(path: String, _ endpoint: RegistryRequest.Endpoint?) -> Guess? {
-        guard case .images(let directory) = content, !directory.namesRegistry(path),
-            let (repository, upstream) = try? directory.resolve(path: path, namespace: nil),
+        guard case .images(let images) = content, !images.directory.namesRegistry(path),
+            let (repository, upstream) = try? images.directory.resolve(path: path, namespace: nil),
             upstream.hosted == nil
         else { return nil }
         let segment = path.firstSegment.flatMap { try? RegistryHost($0) }

@@ -37,7 +37,7 @@ struct HostedFront: Sendable {
             if let mesh { settings.peers = { _ in mesh.reach(of: node) } }
             settings.store = { $0.capacity = capacity }
         }
-        try await RegistryNode.running(FakeRegistry(), settings) { running in
+        try await RegistryNode.runningWithHosting(FakeRegistry(), settings) { running in
             mesh?.add(node, running.coordinator, hosting: running.hosting)
             try await RegistryFront.serving(running) { try await body(HostedFront(front: $0)) }
         }

@@ -46,7 +46,7 @@ struct PushQueueTests {
 
     /// Runs a queue that finds the manifest of `image`, without its blobs, in the store.
     private func withRunningQueue(_ body: (PushQueue) async throws -> Void) async throws {
-        try await RegistryNode.running(FakeRegistry()) { node in
+        try await RegistryNode.runningWithHosting(FakeRegistry()) { node in
             _ = try await Self.store([String(decoding: image.manifest, as: UTF8.self)], in: node)
             let queue = try makeQueue(node)
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -82,7 +82,7 @@ struct PushQueueTests {
     }
 
     @Test func tagNeverRevertsToEarlierPush() async throws {
-        try await RegistryNode.running(FakeRegistry()) { node in
+        try await RegistryNode.runningWithHosting(FakeRegistry()) { node in
             let pushes = try await Self.store(["one", "two"], in: node)
             let queue = try makeQueue(node)
             let tag = try ReferenceName("\(Repository.prefix)far.test/app:1")
@@ -93,7 +93,7 @@ struct PushQueueTests {
     }
 
     @Test func releasesWaitingClientsOnReloadOrShutdown() async throws {
-        try await RegistryNode.running(FakeRegistry()) { node in
+        try await RegistryNode.runningWithHosting(FakeRegistry()) { node in
             let queue = try makeQueue(node)
             let pushes = try await Self.store(["one"], in: node)
             async let outcome = queue.deliver(queue.add(pushes, blobs: []))
@@ -114,7 +114,7 @@ struct PushQueueTests {
     }
 
     @Test func clientWaitsAtMost25Seconds() async throws {
-        try await RegistryNode.running(FakeRegistry()) { node in
+        try await RegistryNode.runningWithHosting(FakeRegistry()) { node in
             let queue = try makeQueue(node)
             let waiting = queue.add(try await Self.store(["one"], in: node), blobs: [])
             async let outcome = queue.deliver(waiting)
@@ -159,7 +159,7 @@ struct PushQueueTests {
     }
 
     @Test func removesOrphanedBlobsEvenWhenPushIsDisabled() async throws {
-        try await RegistryNode.running(FakeRegistry()) { node in
+        try await RegistryNode.runningWithHosting(FakeRegistry()) { node in
             let repository = try Repository(try RegistryHost("far.test"), try RepositoryName("app"))
             let (bytes, now) = (Array("left".utf8), node.clock.storeClock.now)
             let name = try #require(repository.pushName(of: Digest(of: bytes)))

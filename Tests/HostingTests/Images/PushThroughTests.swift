@@ -114,7 +114,7 @@ struct PushThroughTests {
                 settings.source = client
                 settings.directory = directory
             }
-            try await RegistryNode.running(FakeRegistry(), settings) { running in
+            try await RegistryNode.runningWithHosting(FakeRegistry(), settings) { running in
                 let work = Task { await running.responder.maintain() }
                 try await RegistryFront.serving(running) { try await body(HostedFront(front: $0)) }
                 work.cancel()

@@ -15,7 +15,7 @@ struct ModulePublisherTests {
     private static func publishing(
         _ body: (ModulePublisher, TestNode) async throws -> Void
     ) async throws {
-        try await TestNode.running(TestNode.Settings("off")) { node in
+        try await TestNode.runningWithHosting(TestNode.Settings("off")) { node in
             let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
             let sums = try await SumDBs([], coordinator: node.coordinator, pool: node.pool, logger: logger)
             let intake = ModuleImporter(

@@ -39,7 +39,7 @@ struct PublishedModuleTests {
         settings.go = { ($0.hosted, $0.privateModules) = ([hosted], patterns) }
         settings.peers = { _ in mesh.reach(of: number) }
         mesh.change(number) { $0.roles = [.private, .resolver] }
-        try await TestNode.running(settings) { node in
+        try await TestNode.runningWithHosting(settings, modules: [hosted]) { node in
             mesh.add(number, node.coordinator, hosting: node.hosting)
             try await nodes(count, replicas: replicas, on: mesh, started: started + [node], body)
         }
@@ -49,7 +49,7 @@ struct PublishedModuleTests {
         let file = try ModuleZipWriter.unnamedFile(in: FileManager.default.temporaryDirectory.path)
         try #require(
             zip.withUnsafeBytes { pwrite(file.descriptor, $0.baseAddress, $0.count, 0) } == zip.count)
-        let publisher = try #require(node.responder.publisher)
+        let publisher = try #require(node.responder.host as? ModulePublisher)
         _ = try await publisher.publish(try identity(), FileSlice(file: file, range: 0..<Int64(zip.count)))
     }
 

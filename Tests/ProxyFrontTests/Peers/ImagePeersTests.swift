@@ -121,7 +121,7 @@ import Upstream
                 try await nodes[2].pull("quay.io/team/app", "1", image)
                 // A tag by others' word is nobody's statement.
                 let identity = mesh.identity(of: 1)
-                let content = StoreContent(nodes[2].coordinator, names: .all, logger: .init(label: "test"))
+                let content = StoreContent(nodes[2].coordinator, names: .all(), logger: .init(label: "test"))
                 let name = try ReferenceName("oci/quay.io/team/app:1")
                 #expect(await content.statement(for: name, for: identity) == nil)
             }

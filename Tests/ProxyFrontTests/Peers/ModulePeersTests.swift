@@ -138,7 +138,7 @@ import Testing
             try await nodes[0].store.setReference(refusal)
             let identity = mesh.identity(of: 2)
             let content = nodes.map {
-                StoreContent($0.coordinator, names: .all, logger: .init(label: "test"))
+                StoreContent($0.coordinator, names: .all(), logger: .init(label: "test"))
             }
             #expect(await content[0].statement(for: name, for: identity) != nil)
             #expect(await content[0].statement(for: refusal.name, for: identity) == nil)

@@ -37,7 +37,7 @@ import Testing
             _ = try await keep("gosum/example.com/a@v1.0.0.mod", "a pin", in: node)
             _ = try await keep("go/example.com/a@v1.1.0.mod", "unproven", in: node, .unverified)
             let told = Told()
-            let inventory = PeerInventory(store: node.store, names: .all, logger: .init(label: "test")) {
+            let inventory = PeerInventory(store: node.store, names: .all(), logger: .init(label: "test")) {
                 told.hold($0, $1)
             }
             await inventory.run()
@@ -66,7 +66,7 @@ import Testing
             let old = try await keep(name.text, "old", in: node, .notApplicable)
             let first = try await target()
             let inventory = PeerInventory(
-                store: node.store, names: .all, hasNeighbors: hasNeighbors, logger: .init(label: "test")
+                store: node.store, names: .all(), hasNeighbors: hasNeighbors, logger: .init(label: "test")
             ) { told.hold($0, $1) }
             async let running: Void = inventory.run()
             try await waitUntil { !told.cached.isEmpty }

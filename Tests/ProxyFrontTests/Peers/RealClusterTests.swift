@@ -64,7 +64,7 @@ import Upstream
         try await RegistryNode.running(site.registry, settings) { node in
             // Statements are held against the machine's clock.
             node.clock.advance(seconds: Int64(Date().timeIntervalSince1970) - node.clock.seconds)
-            let content = StoreContent(node.coordinator, names: .all, logger: Logger(label: "test"))
+            let content = StoreContent(node.coordinator, names: .all(), logger: Logger(label: "test"))
             let number = site.nodes.count + 1
             try await member.serving(wrap(number, content), store: node.store) {
                 let next = Site(

@@ -27,6 +27,6 @@ struct SharedNameTests {
         ("pin/oci/docker.io/library/nginx:1.27", .own),
     ])
     func classifiesNamesAsImmutableStatedOrLocal(text: String, kind: SharedName) throws {
-        #expect(try SharedNames.all.kind(of: ReferenceName(text)) == kind)
+        #expect(try SharedNames.all().kind(of: ReferenceName(text)) == kind)
     }
 }

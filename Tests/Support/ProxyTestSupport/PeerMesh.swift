@@ -1,10 +1,8 @@
 import ChunkStore
 import Gossip
-import Hosting
 import Logging
 import PeerExchange
 import PullThrough
-import Replication
 import Support
 import Synchronization
 
@@ -28,7 +26,7 @@ final class PeerMesh: Sendable {
 
     private struct State {
         var contents: [Int: StoreContent] = [:]
-        var hosting: [Int: ReplicatedContent] = [:]
+        var hosting: [Int: any TestHost] = [:]
         var faults: [Int: Faults] = [:]
         var leases: [ContentRequest: Int] = [:]
         var blamed: [String] = []
@@ -45,11 +43,11 @@ final class PeerMesh: Sendable {
         state.withLock { body(&$0.faults[node, default: Faults()]) }
     }
 
-    func add(_ node: Int, _ coordinator: FetchCoordinator, hosting: HostingService? = nil) {
+    func add(_ node: Int, _ coordinator: FetchCoordinator, hosting: (any TestHost)? = nil) {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
-        let content = StoreContent(coordinator, names: .all, logger: logger)
-        state.withLock { ($0.contents[node], $0.hosting[node]) = (content, hosting?.content) }
+        let content = StoreContent(coordinator, names: .all(hosted: hosting?.sharedNames), logger: logger)
+        state.withLock { ($0.contents[node], $0.hosting[node]) = (content, hosting) }
     }
 
     func reach(of node: Int) -> any PeerClient { Reach(mesh: self, node: node) }

@@ -1,9 +1,7 @@
 import ChunkStore
-import Hosting
 import Logging
 import ProxyFront
 import PullThrough
-import Replication
 import Routing
 import StatusReport
 import Upstream
@@ -40,14 +38,12 @@ extension RegistryNode {
                 store: store, policy: policy, clock: clock.storeClock, metrics: metrics.content, audit: audit,
                 logger: logger)
             let upstream = try Self.upstream("registry.test")
-            let hosting = try await HostingService(
-                HostedTables(), coordinator: coordinator, audit: audit, logger: logger)
             let node = RegistryNode(
-                store: store, coordinator: coordinator, hosting: hosting,
+                store: store, coordinator: coordinator, host: nil,
                 responder: RegistryResponder(
                     directory: try RegistryDirectory([upstream], defaultHost: upstream.host),
                     source: registry.client, coordinator: coordinator, access: ScriptedAccess(),
-                    settings: settings, audit: audit, hosting: hosting, logger: logger),
+                    settings: settings, audit: audit, logger: logger),
                 metrics: metrics, clock: clock, audit: audit)
             do {
                 try await body(node)

@@ -2,13 +2,11 @@ import Access
 import ChunkStore
 import Foundation
 import HTTPFront
-import Hosting
 import Logging
 import OCI
 import OCIClient
 import ProxyFront
 import PullThrough
-import Replication
 import Routing
 import ServerTesting
 import StatusReport
@@ -31,6 +29,7 @@ struct RegistryNode: Sendable {
         var directory: String?
         /// What is asked in place of the registry in memory.
         var source: (any RegistrySource)?
+        var host: TestHost.Opener?
         /// The way to the other nodes.
         var peers: (@Sendable (ChunkStore) -> any PeerClient)?
 
@@ -50,7 +49,7 @@ struct RegistryNode: Sendable {
 
     let store: ChunkStore
     let coordinator: FetchCoordinator
-    let hosting: HostingService
+    let host: (any TestHost)?
     let responder: RegistryResponder
     let metrics: Metrics
     let clock: TestClock
@@ -91,18 +90,17 @@ struct RegistryNode: Sendable {
         front.retryPauses = [.milliseconds(1)]
         front.refreshTimeout = .seconds(30)
         settings.front(&front)
-        let hosting = try await HostingService(
-            HostedTables(registries: settings.upstreams.compactMap(\.hosted)), coordinator: coordinator,
-            audit: audit,
-            logger: logger)
+        let host = try await settings.host?(coordinator, audit, logger)
+        let source = settings.source ?? registry
         let node = RegistryNode(
-            store: store, coordinator: coordinator, hosting: hosting,
+            store: store, coordinator: coordinator, host: host,
             responder: RegistryResponder(
                 directory: try RegistryDirectory(settings.upstreams, defaultHost: .dockerHub),
-                source: settings.source ?? registry, coordinator: coordinator, access: settings.access,
+                source: source, coordinator: coordinator, access: settings.access,
                 policy: settings.policy,
                 verifiedCredentials: VerifiedCredentialCache(settings.verifiedCredentials), settings: front,
-                audit: audit, hosting: hosting, logger: logger),
+                audit: audit, host: host?.imageHost(source: source, settings: front, logger: logger),
+                logger: logger),
             metrics: metrics, clock: clock, audit: audit)
         do {
             let result = try await body(node)
@@ -157,12 +155,6 @@ struct RegistryNode: Sendable {
     }
 
     struct PullFailed: Error { let what: String }
-
-    /// Does the hourly clean-up now, for everything older than `age`.
-    func sweep(after age: Duration) async {
-        await responder.sweepPushes(after: age)
-        await hosting.sweep(after: age)
-    }
 
     /// Waits until nothing is in flight.
     func waitUntilQuiet() async throws {

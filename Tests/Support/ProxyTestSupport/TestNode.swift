@@ -4,13 +4,11 @@ import FeatureSettings
 import Foundation
 import GoProxyCore
 import HTTPFront
-import Hosting
 import Logging
 import NIOCore
 import NIOPosix
 import ProxyFront
 import PullThrough
-import Replication
 import ServerTesting
 import StatusReport
 import Support
@@ -39,6 +37,7 @@ struct TestNode: Sendable {
         var store: @Sendable (inout ChunkStore.Configuration) -> Void = { _ in }
         /// A folder to keep; nil = one that is removed afterwards.
         var directory: String?
+        var host: TestHost.Opener?
         /// The way to the other nodes.
         var peers: (@Sendable (ChunkStore) -> any PeerClient)?
 
@@ -48,7 +47,7 @@ struct TestNode: Sendable {
     let store: ChunkStore
     let pool: UpstreamPool
     let coordinator: FetchCoordinator
-    let hosting: HostingService
+    let host: (any TestHost)?
     let responder: GoModuleResponder
     let metrics: Metrics
     let clock: TestClock
@@ -90,15 +89,14 @@ struct TestNode: Sendable {
         settings.go(&go)
         let databases = try await SumDBs(
             settings.databases, coordinator: coordinator, pool: pool, audit: audit, logger: logger)
-        let hosting = try await HostingService(
-            HostedTables(modules: go.hosted), coordinator: coordinator, audit: audit, logger: logger)
+        let host = try await settings.host?(coordinator, audit, logger)
         let node = TestNode(
-            store: store, pool: pool, coordinator: coordinator, hosting: hosting,
+            store: store, pool: pool, coordinator: coordinator, host: host,
             responder: GoModuleResponder(
                 go, coordinator: coordinator, pool: pool,
                 sumAuthority: settings.databases.isEmpty ? settings.authority : databases,
                 sumDatabases: databases, access: settings.access, policy: settings.rules,
-                audit: audit, hosting: hosting, logger: logger),
+                audit: audit, host: host.map { host in { host.moduleHost(storingWith: $0) } }, logger: logger),
             metrics: metrics, clock: clock, audit: audit)
         do {
             let result = try await body(node)

@@ -1,11 +1,15 @@
 import BucketStore
+import GoProxyCore
 import Holds
 import Hosting
 import HostingConfig  // keep
+import Logging
 import NodeEnvironment
 import NodeHealth
+import OCIClient
 import PeerExchange
 import Problems
+import ProxyFront
 import PullThrough
 import Replication
 import StatusReport
@@ -57,6 +61,18 @@ package final class HostedStore: ContentHost {
     }
 
     private var content: ReplicatedContent { service.content }
+
+    package func imageHost(source: any RegistrySource, settings: RegistryServerSettings, logger: Logger)
+        -> any ImageHost
+    {
+        HostedImages(service, source: source, settings: settings, logger: logger)
+    }
+
+    package func moduleHost(storingWith intake: ModuleImporter) -> any ModuleHost {
+        ModulePublisher(intake, content: content, clock: service.clock)
+    }
+
+    package var sharedNames: any NameSharing { ReplicationDocuments() }
 
     package func answer(_ request: [UInt8], from peer: PeerName) async -> PeerReply {
         await content.answer(request, from: peer)

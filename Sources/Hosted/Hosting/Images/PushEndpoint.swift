@@ -25,7 +25,7 @@ package final class PushEndpoint: Sendable {
     package let pushes: PushQueue
     /// The credentials that an upstream registry has confirmed for pushing.
     let pushers: VerifiedCredentialCache
-    private let audit: any AuditLog
+    let audit: any AuditLog
     package let logger: Logger
 
     package var store: ChunkStore { coordinator.store }

@@ -15,7 +15,7 @@ import struct FoundationEssentials.Date
 
 /// Delivers queued pushes to their upstream registries, in order within each repository, and retries while a
 /// registry is unreachable.
-package final class PushQueue: QueuedPushes {
+package final class PushQueue: Sendable {
     enum Outcome: Sendable {
         case delivered
         case refused(RegistryError)

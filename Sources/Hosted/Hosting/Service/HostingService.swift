@@ -20,7 +20,9 @@ package final class HostingService: Sendable {
     /// The pushed deltas that are being applied. Each yields its failure.
     let pushedDeltas = SingleFlight<String, RegistryError?>()
     let relay: UploadRelayClient
-    let clock: StoreClock
+    let coordinator: FetchCoordinator
+    let audit: any AuditLog
+    package let clock: StoreClock
     let logger: Logger
     package let retention: RetentionRunner
     package let space: HostedSpace
@@ -33,6 +35,8 @@ package final class HostingService: Sendable {
         audit: any AuditLog, logger: Logger
     ) async throws {
         self.deltas = deltas
+        self.coordinator = coordinator
+        self.audit = audit
         content = try await ReplicatedContent(
             tables, bucket: bucket, coordinator: coordinator, audit: audit, logger: logger)
         space = HostedSpace(content, logger: logger)

@@ -1,3 +1,5 @@
+import ChunkStore
+import RegistryCore
 import Support
 
 import struct FoundationEssentials.Date
@@ -7,7 +9,7 @@ struct ReplicationList: Sendable, Equatable {
     /// The maximum size of a peer's list, in bytes: about 500,000 names.
     static let limit = 64 << 20
     /// How long a tombstone is kept.
-    static let memory = Duration.seconds(90 * 86400)
+    static let memory = Reference.tombstoneLifetime
     private static let version: UInt8 = 1
 
     /// The entries for manifests, the names that point to them, and tombstones, keyed by name.

@@ -174,14 +174,6 @@ extension Repository {
     }
 }
 
-extension Reference {
-    /// Whether this has the form that every release gives to the names of a hosted registry. Other references under
-    /// the registry's name were cached, or set by a rollout, before this node hosted it.
-    package func isPushed(to registry: RegistryHost) -> Bool {
-        verified == .verified && access == .private && origin == .upstream(registry.text)
-    }
-}
-
 extension ModuleRecord {
     /// Returns one of the files, with its checksum if it has one.
     package func file(_ kind: ModuleFile.Kind) -> (blob: HostedBlob, sum: String?) {

@@ -297,7 +297,7 @@ package final class ClusterRuntime: Sendable {
     }
 
     /// Returns the inventory that announces this node's content under the IDs that peers look up.
-    package func inventory(of store: ChunkStore, logger: Logger) -> PeerInventory {
+    package func inventory(of store: ChunkStore, names: SharedNames, logger: Logger) -> PeerInventory {
         let (gossip, secret) = (gossip, credentials.secret)
         let (hasNeighbors, zone) = (Watched(false), credentials.zone)
         @Sendable func noteMembers(of gossip: GossipService?) {
@@ -308,7 +308,7 @@ package final class ClusterRuntime: Sendable {
         }
         gossip.observe { [weak gossip] _ in noteMembers(of: gossip) }
         noteMembers(of: gossip)
-        return PeerInventory(store: store, names: .all, hasNeighbors: hasNeighbors, logger: logger) {
+        return PeerInventory(store: store, names: names, hasNeighbors: hasNeighbors, logger: logger) {
             gossip.hold(add: $0.map { $0.id(secret: secret) }, remove: $1.map { $0.id(secret: secret) })
         }
     }

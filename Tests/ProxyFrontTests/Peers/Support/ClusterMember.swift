@@ -115,7 +115,7 @@ final class ClusterMember: Sendable {
             return await answers.answer(request, for: peer)
         }
         let secret = credentials.secret
-        let inventory = PeerInventory(store: store, names: .all, logger: logger) { add, remove in
+        let inventory = PeerInventory(store: store, names: .all(), logger: logger) { add, remove in
             gossip.hold(
                 add: add.map { $0.id(secret: secret) }, remove: remove.map { $0.id(secret: secret) })
         }

@@ -1,8 +1,8 @@
 import ChunkStore
 import HTTPFront
 import HostedLog
-import Hosting
 import OCI
+import ProxyFront
 import PullThrough
 import RegistryCore
 import Replication
@@ -11,7 +11,8 @@ import Upstream
 
 /// Read requests for hosted registries that the fast path for cached images does not serve.
 extension PushEndpoint {
-    func lookUp(_ reference: ManifestReference, _ admitted: AdmittedRequest) async throws(RegistryError)
+    package func lookUp(_ reference: ManifestReference, _ admitted: AdmittedRequest)
+        async throws(RegistryError)
         -> NamedContent
     {
         let stored = try await manifest(reference, admitted)
@@ -42,7 +43,7 @@ extension PushEndpoint {
         throw error
     }
 
-    func addTagTime(
+    package func addTagTime(
         of reference: ManifestReference, _ admitted: AdmittedRequest, to headers: inout Headers
     ) {
         guard case .tag(let tag) = reference else { return }
@@ -59,8 +60,8 @@ extension PushEndpoint {
         return RegistryError(.serviceUnavailable, .unavailable, "\(error)", headers: ["Retry-After": "10"])
     }
 
-    /// Finds a blob on this node or on a replica, without consulting the policy.
-    func blob(_ digest: Digest, _ admitted: AdmittedRequest) async throws(RegistryError) -> BlobEndpoint.Found
+    package func blob(_ digest: Digest, _ admitted: AdmittedRequest) async throws(RegistryError)
+        -> BlobEndpoint.Found
     {
         guard admitted.admission.includesPrivate else { throw admitted.privacyError }
         if let stored = try await admitted.readable(
@@ -95,8 +96,7 @@ extension PushEndpoint {
         }
     }
 
-    /// - Parameter byteLimit: the page ends once its annotations reach this size.
-    func referrers(
+    package func referrers(
         of digest: Digest, types: [String], after last: String?, byteLimit: Int, _ admitted: AdmittedRequest
     ) async throws(RegistryError) -> ListEndpoint.Found<Descriptor> {
         try await rights.enforcePolicy(on: .image(admitted.repository, tag: nil, digest: digest))
@@ -128,7 +128,7 @@ extension PushEndpoint {
             detail: ["name": admitted.target.subject])
     }
 
-    func tags(_ page: Pagination, _ admitted: AdmittedRequest) async throws(RegistryError)
+    package func tags(_ page: Pagination, _ admitted: AdmittedRequest) async throws(RegistryError)
         -> ListEndpoint.Found<String>
     {
         let repository = admitted.repository

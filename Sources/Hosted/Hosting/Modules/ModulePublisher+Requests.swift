@@ -5,36 +5,32 @@ import GoModule
 import GoProxyCore
 import HTTPFront
 import HostedLog
-import Hosting
+import ProxyFront
 import PullThrough
 import Replication
 import Support
 
-/// `PUT /<module>/@v/<version>.zip`, for modules of a `[[go.hosted]]` (docs/hosting.md).
-extension GoModuleResponder {
-    /// Accepts uploads even without hosted modules, so that a publisher gets the real error instead of
-    /// "request too large".
-    public func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool { method == .put }
-
-    func publish(_ request: Request, by publisher: ModulePublisher) -> Answer {
+/// `PUT /<module>/@v/<version>.zip`, and the reading of the modules of a `[[go.hosted]]` (docs/hosting.md).
+extension ModulePublisher: ModuleHost {
+    package func publish(_ request: Request, at front: GoModuleResponder) -> Answer {
         guard let parsed = try? GoRequest(parsing: request.target), case .zip(let path, let version) = parsed
         else {
             return .now(.text(.notFound, "modules are published with PUT /<module>/@v/<version>.zip"))
         }
-        guard configuration.hosted.contains(where: { $0.modules.matches(path) }) else {
+        guard front.configuration.hosted.contains(where: { $0.modules.matches(path) }) else {
             return .now(GoResponses.denied("\(path) does not match any [[go.hosted]] of this node"))
         }
         let module = ModuleIdentity(path: path, version: version)
-        return admitting(request, to: path) { admission in
+        return front.admitting(request, to: path) { admission in
             if let refusal = admission.refusal(of: .push, on: .module(path), request) {
                 return .now(GoResponses.refused(refusal))
             }
-            return .later { await self.publish(module, request, admission, by: publisher) }
+            return .later { await self.publish(module, request, admission, at: front) }
         }
     }
 
     private func publish(
-        _ module: ModuleIdentity, _ request: Request, _ admission: Admission, by publisher: ModulePublisher
+        _ module: ModuleIdentity, _ request: Request, _ admission: Admission, at front: GoModuleResponder
     ) async -> Response {
         guard let upload = request.upload else {
             return .text(.badRequest, "the request body must be the module zip")
@@ -42,10 +38,10 @@ extension GoModuleResponder {
         upload.admit()
         do {
             let announced = request.headers["Content-Length"].flatMap { DecimalNumber.parse($0.utf8) }
-            let file = try await receive(upload, announcedSize: announced)
-            let (outcome, acknowledgement) = try await publisher.publish(module, file, by: admission.user)
+            let file = try await receive(upload, announcedSize: announced, in: front.configuration.workFolder)
+            let (outcome, acknowledgement) = try await publish(module, file, by: admission.user)
             if outcome == .published {
-                audit.record(
+                front.audit.record(
                     AuditEvent(.push, "go/\(module)", client: request.client, reason: admission.user))
             }
             let state = outcome == .cached ? "was already published" : "is published"
@@ -57,7 +53,7 @@ extension GoModuleResponder {
                 failure.isFull ? Status(507, reason: "Insufficient Storage") : .serviceUnavailable,
                 "\(failure)",
                 headers: ["Retry-After": "10"])
-        } catch let refusal as ModulePublisher.Refusal {
+        } catch let refusal as Refusal {
             if case .taken = refusal {
                 return .text(Status(409), "conflict: \(refusal); published versions are immutable")
             }
@@ -76,12 +72,14 @@ extension GoModuleResponder {
     }
 
     /// Writes a request body to an unnamed file, which disappears with its last reference.
-    private func receive(_ upload: RequestUpload, announcedSize: Int64?) async throws -> FileSlice {
+    private func receive(_ upload: RequestUpload, announcedSize: Int64?, in folder: String) async throws
+        -> FileSlice
+    {
         let limit = ZipLimits.module.packedByteCount
         let tooLarge = ModuleZipWriter.Failure.tooLarge("the module zip is larger than \(limit >> 20) MiB")
         // Before the first read, which sends "100 Continue".
         guard announcedSize ?? 0 <= limit else { throw tooLarge }
-        let file = try ModuleZipWriter.unnamedFile(in: configuration.workFolder)
+        let file = try ModuleZipWriter.unnamedFile(in: folder)
         var count: Int64 = 0
         while let part = try await upload.next() {
             guard count + Int64(part.readableBytes) <= limit else { throw tooLarge }
@@ -107,12 +105,7 @@ extension GoModuleResponder {
 
     // MARK: reading
 
-    /// Fetches the replicas that a request for a hosted module needs and that this node lacks.
-    /// - Returns: the error if the version exists but its files cannot be fetched.
-    func fetchHosted(_ resource: GoResource, _ admission: Admission) async -> GoProxyError? {
-        guard let content = publisher?.content, admission.includesPrivate,
-            sources.upstreams.isHosted(resource.module)
-        else { return nil }
+    package func fetch(_ resource: GoResource) async -> GoProxyError? {
         await content.replicator.waitUntilReady()
         guard let version = resource.version else {
             do { try content.checkIsKnown(resource.module.text) } catch {
@@ -120,63 +113,33 @@ extension GoModuleResponder {
             }
             // `@latest` needs the files of the newest version. The list needs none.
             guard resource.kind == .latest,
-                let newest = VersionList.newest(of: publishedVersions(of: resource.module))
+                let newest = VersionList.newest(of: versions(of: resource.module))
             else { return nil }
             let module = ModuleIdentity(path: resource.module, version: newest)
-            if (try? await coordinator.store.reference(ModuleFile(module, .info).name)) == nil {
+            if (try? await content.store.reference(ModuleFile(module, .info).name)) == nil {
                 try? await content.fetchModule(HostedGroup(module))
             }
             return nil
         }
-        guard (try? await coordinator.store.reference(resource.name)) == nil else { return nil }
+        guard (try? await content.store.reference(resource.name)) == nil else { return nil }
         do {
             try await content.fetchModule(
                 HostedGroup(ModuleIdentity(path: resource.module, version: version)))
         } catch {
             // On a full disk, the file can still be relayed from a peer.
-            guard coordinator.store.refusal == nil else { return nil }
+            guard content.store.refusal == nil else { return nil }
             guard error.isLost else { return .unavailable("\(error)") }
             return GoProxyError(.notFound, GoResponses.problem(404, "\(error)"))
         }
         return nil
     }
 
-    /// Returns the versions in the hosted log. The index lists a version only after its files have arrived.
-    private func publishedVersions(of module: ModulePath) -> [ModuleVersion] {
-        publisher?.content.hosted.versions(ofModule: module.text).compactMap(\.module?.version) ?? []
+    package func versions(of module: ModulePath) -> [ModuleVersion] {
+        content.hosted.versions(ofModule: module.text).compactMap(\.module?.version)
     }
 
-    /// Returns whether a file of a hosted module may be requested from peers. A peer that does not replicate it may
-    /// still have cached a version that was removed here.
-    func mayFetchFromPeers(_ resource: GoResource) -> Bool {
-        guard coordinator.peers != nil else { return false }
-        guard let version = resource.version else { return true }
-        let key = HostedKey.module("\(ModuleIdentity(path: resource.module, version: version))")
-        return publisher?.content.hosted.read { $0.record(key) == nil || $0.exists(key) } ?? true
-    }
-
-    /// Builds the list or `@latest` of a hosted module from the store. Returns nil if the store cannot
-    /// answer, in which case peers may have the content.
-    package func hosted(_ resource: GoResource, _ admission: Admission) async -> NamedContent? {
-        guard
-            var module = try? await CachedModule(
-                resource.module, in: coordinator, admits: { admission.includes($0.access) })
-        else { return nil }
-        if admission.includesPrivate { module.add(publishedVersions(of: resource.module)) }
-        guard !module.zips.isEmpty else { return nil }
-        let bytes: [UInt8]
-        switch resource.kind {
-        case .list: bytes = VersionList.bytes(module.zips)
-        case .latest:
-            guard let newest = await module.latest() else { return nil }
-            bytes = await module.info(of: newest)
-        case .info, .mod, .zip: return nil
-        }
-        let now = coordinator.clock.now
-        let reference = Reference(
-            name: resource.name, digest: Digest(of: bytes), size: Int64(bytes.count), learned: now,
-            checked: now,
-            origin: .imported, contentType: resource.contentType, verified: .notApplicable, access: .private)
-        return NamedContent(bytes, as: reference, from: .local)
+    package func isRemoved(_ module: ModuleIdentity) -> Bool {
+        let key = HostedKey.module("\(module)")
+        return content.hosted.read { $0.record(key) != nil && !$0.exists(key) }
     }
 }
