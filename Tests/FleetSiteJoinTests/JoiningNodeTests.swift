@@ -1,3 +1,4 @@
+import ClientJoin
 import FleetConfig
 import FleetModel
 import Gossip
@@ -69,7 +70,9 @@ struct JoiningNodeTests {
         let reading: @Sendable () throws -> NodeConfiguration = {
             try ConfigurationFile.load(file, environment: [:], sections: .ofSite).parsed.configuration
         }
-        let watcher = EnrollmentWatcher(try reading(), logger: Logger(label: "test"), clock: clock)
+        let watcher = EnrollmentWatcher(try reading(), logger: Logger(label: "test"), clock: clock) { _, _ in
+            Issue.record("the node has no token file")
+        }
         async let next = watcher.next(reading: reading)
 
         try enrollment(key: Self.key).save(in: data)

@@ -1,5 +1,4 @@
 import ClientAdmission
-import FleetModel
 import NodeTrust
 import OperatorAPI
 import Support
@@ -33,7 +32,7 @@ extension AdminProtocol {
 }
 
 extension AdminHandlers {
-    static func clientNodes(_ authority: ClientNodeAuthority, table: Watched<ClientNodeTable>)
+    static func clientNodes(_ authority: ClientNodeAuthority, reported: @escaping ReportedClientNodes)
         -> [OperatorHandler]
     {
         [
@@ -47,7 +46,7 @@ extension AdminHandlers {
                     token: token.text, id: "\(grant.id)", expires: grant.expires, addresses: token.addresses)
             },
             AdminProtocol.findClientNodes.handler { request, _ in
-                await authority.clientNodes(matching: request.pattern, in: table.value)
+                await authority.clientNodes(matching: request.pattern, among: reported())
             },
         ]
     }

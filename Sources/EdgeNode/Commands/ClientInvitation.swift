@@ -30,7 +30,7 @@ struct ClientInvitation {
         let invitation = try await configuration.runningNode().call(AdminProtocol.inviteClient, request)
         let expires = isoTime(invitation.expires)
         guard !json else {
-            return try FleetText.show(
+            return try Terminal.show(
                 json: Output(
                     token: invitation.token, id: invitation.id, expires: expires,
                     addresses: invitation.addresses,

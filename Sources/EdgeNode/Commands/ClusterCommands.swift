@@ -101,7 +101,7 @@ struct ClusterInviteCommand: AsyncParsableCommand {
               edgenode cluster invite --client | ssh till1 sudo edgenode join -
             """)
 
-    @Option(name: .long, help: "The zone of the new node.") var zone = SetupOptions.Name(
+    @Option(name: .long, help: "The zone of the new node.") var zone = DefaultedName(
         default: Zone.standard.text)
     @Option(
         name: .long,

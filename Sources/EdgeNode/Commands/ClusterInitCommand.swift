@@ -51,7 +51,7 @@ struct ClusterInitCommand: AsyncParsableCommand {
     /// Each seed makes the token about 60 characters longer.
     private static let neighborLimit = 3
 
-    @Option(name: .long, help: "The zone of this node.") var zone = SetupOptions.Name(
+    @Option(name: .long, help: "The zone of this node.") var zone = DefaultedName(
         default: Zone.standard.text)
     @Flag(help: "Listen on the network, start the service, and print the command for the other machines.")
     var start = false
@@ -146,7 +146,7 @@ struct ClusterInitCommand: AsyncParsableCommand {
             let lines = instructions(for: token, command: command, location) + (clients?.lines ?? [])
             return lines.forEach(Terminal.show)
         }
-        try FleetText.show(
+        try Terminal.show(
             json: Output(
                 changed: isNew || hasNewRoles || outcome?.changed == true || tokenFile != nil,
                 cluster: "\(own.cluster)", zone: own.zone.text, sharesPrivate: own.roles.contains(.private),

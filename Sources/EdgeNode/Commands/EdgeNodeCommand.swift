@@ -148,6 +148,13 @@ struct ConfigurationOptions: ParsableArguments {
     }
 }
 
+extension ConfigurationOptions {
+    init(config: String?) {
+        self.init()
+        self.config = config
+    }
+}
+
 extension DurationText {
     /// Parses the value of a command-line option.
     static func parse(_ text: String, option: String) throws(CommandFailure) -> Duration {

@@ -1,5 +1,4 @@
 import ArgumentParser
-import HeadOfficeSetup
 import NodeCluster
 import NodeTrust
 import Support
@@ -101,14 +100,16 @@ struct JoinCommand: AsyncParsableCommand {
             guard !noConfigure || !setup.restartDocker && setup.root == nil else {
                 throw CommandFailure(.usage, "--restart-docker and --root have no effect with --no-configure")
             }
-            return try await ClientJoin(command: self).run(try ClientToken(parsing: text))
+            return try await ClientNodeJoin(command: self).run(try ClientToken(parsing: text))
         }
         guard !setup.dryRun, !setup.restartDocker, setup.root == nil, !noConfigure else {
             throw CommandFailure(
                 .usage, "--dry-run, --restart-docker, --root and --no-configure need a client token")
         }
+        let joining = JoinOptions(
+            config: options.config, site: site, newKey: newKey, proxy: proxy, json: json)
         if isForSite {
-            return try await SiteJoin(command: self).run(try SiteToken(parsing: text))
+            return try await Features.headOffice().joinSite(try SiteToken(parsing: text), options: joining)
         }
         guard site == nil, !newKey, proxy == nil else {
             throw CommandFailure(
@@ -117,6 +118,6 @@ struct JoinCommand: AsyncParsableCommand {
         guard isForHeadOffice else {
             return try await ClusterJoin(command: self, token: try ClusterToken(parsing: text)).run()
         }
-        try await SetupJoin(text, options: options, json: json).run()
+        try await Features.headOffice().joinHeadOffice(try NodeToken(parsing: text), options: joining)
     }
 }

@@ -22,8 +22,7 @@ struct KubernetesCommand: ParsableCommand {
             KubernetesRunCommand.self,
             Watch.self, Check.self,
             Configure.self, Restore.self, RemoveRootKey.self, Cleanup.self,
-            PrepareHeadOfficeCommand.self, SyncHeadOfficeCommand.self, JoinSecretCommand.self,
-        ])
+        ] + Features.all.flatMap { $0.kubernetesCommands })
 
     struct HostsOptions: ParsableArguments {
         @Option(help: ArgumentHelp("containerd's registry config_path.", valueName: "directory"))

@@ -193,8 +193,8 @@ struct CredentialsCommand: ParsableCommand {
                 Terminal.show("credentials not found in native keychain")
                 throw ExitCode(1)
             }
-            try FleetText.show(json: ["ServerURL": server, "Username": "edgenode", "Secret": grant.token])
-        case "list": try FleetText.show(json: logins.mapValues { _ in "edgenode" })
+            try Terminal.show(json: ["ServerURL": server, "Username": "edgenode", "Secret": grant.token])
+        case "list": try Terminal.show(json: logins.mapValues { _ in "edgenode" })
         default: throw CommandFailure(.usage, "use edgenode login and edgenode logout to change logins")
         }
     }

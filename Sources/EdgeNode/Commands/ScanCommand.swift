@@ -15,7 +15,7 @@ struct ScanCommand: AsyncParsableCommand {
     func run() async throws {
         let report = try await location.client().call(ScanResponder.report, ())
         if json {
-            try FleetText.show(json: report)
+            try Terminal.show(json: report)
         } else {
             Table.scan(report, in: .text).lines.forEach(Terminal.show)
             Terminal.show(report.summary)

@@ -1,7 +1,6 @@
 import ArgumentParser
 import AutoTLS
 import Certificates
-import FleetSiteJoin
 import Glibc
 import Gossip
 import HTTPFront
@@ -57,7 +56,7 @@ struct TLSCommand: AsyncParsableCommand {
                 }
                 return Terminal.show(authority.pem.trimmed(of: \.isWhitespace))
             }
-            if json, let access = configuration.clientAccess { return try FleetText.show(json: access) }
+            if json, let access = configuration.clientAccess { return try Terminal.show(json: access) }
             try configuration.describeTLS().forEach(Terminal.show)
         }
     }
@@ -210,7 +209,7 @@ struct AuthorityOptions: ParsableArguments {
         }
         try DataDirectory(configuration.node.dataDirectory).enter()
         let previous = configuration.tlsDirectory.authority
-        try await configuration.extendSiteAuthority()
+        try await Features.headOffice().extendSiteAuthority(of: configuration)
         configuration.warnIfAuthorityDiffers(from: previous)
     }
 

@@ -28,7 +28,7 @@ struct TLSGrantsCommand: ParsableCommand {
         let grants = try options.issuerDirectory().readGrants()
         guard json else { return Self.lines(grants).forEach(Terminal.show) }
         let batch = grants.batch
-        try FleetText.show(
+        try Terminal.show(
             json: Report(members: Self.rows(grants), batch: batch.hosts.isEmpty ? nil : batch.id))
     }
 

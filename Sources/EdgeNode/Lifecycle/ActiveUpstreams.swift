@@ -1,4 +1,4 @@
-import FleetSiteJoin
+import ClientJoin
 import GoGit
 import NodeCluster
 import OCIClient

@@ -1,3 +1,4 @@
+import ArgumentParser
 import NodeConfig
 import NodeLogging
 import Synchronization
@@ -11,6 +12,12 @@ package protocol Feature: Sendable {
 
     /// The tables that the feature adds to the configuration.
     static var sections: [any AddedSection.Type] { get }
+
+    /// Further subcommands of `edgenode kubernetes`.
+    static var kubernetesCommands: [any ParsableCommand.Type] { get }
+
+    /// Nil unless the feature can enroll a node at a head office.
+    static var headOffice: (any HeadOfficeAccess)? { get }
 
     /// Opens the content that the feature keeps in the store, for a node or for a command that runs without one.
     static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)?
@@ -33,6 +40,8 @@ package protocol Feature: Sendable {
 
 extension Feature {
     package static var sections: [any AddedSection.Type] { [] }
+    package static var kubernetesCommands: [any ParsableCommand.Type] { [] }
+    package static var headOffice: (any HeadOfficeAccess)? { nil }
     package static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)? { nil }
     package mutating func adjust(_ configuration: inout NodeConfiguration) {}
     package func revert(afterFailedStart error: any Error) -> Bool { false }

@@ -1,7 +1,7 @@
 import Access
 import Bandwidth
 import ChunkStore
-import FleetSiteJoin
+import ClientJoin
 import Glibc
 import Gossip
 import HTTPFront
@@ -108,8 +108,11 @@ package final class Node: Sendable {
                 start, features: features, owner: owner, progress: progress)
             try await parts.joinCluster()
             let reloader = ConfigurationReloader(parts, reading: reading, marks: marks)
+            let enrollment = EnrollmentWatcher(configuration, logger: logger) {
+                try await Features.headOffice().enroll(with: $0, configuration: $1)
+            }
             let restarts = RestartWatcher(
-                enrollment: EnrollmentWatcher(configuration, logger: logger), kubernetes: kubernetes,
+                enrollment: enrollment, kubernetes: kubernetes,
                 cluster: cluster,
                 membership: MembershipWatcher(
                     configuration, key: key, isInCluster: cluster != nil, hasStartupError: trouble != nil,

@@ -274,7 +274,7 @@ package final class NodeComponents: Sendable {
                     runners: added.fleet?.site.runners,  // SEAM(admin)
                     others: [persistent.diagnostics.adminHandler, upstreamsHandler] + added.adminCalls
                         + AdminHandlers.clientNodes(
-                            persistent.clientAuthority, table: added.fleet!.site.clientNodes.table),  // SEAM(trust)
+                            persistent.clientAuthority, reported: added.clientNodes),
                     reload: reload))
         ]
     }

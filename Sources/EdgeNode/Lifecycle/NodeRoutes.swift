@@ -1,3 +1,4 @@
+import ClientAdmission
 import ClientConfig
 import FleetHeadOffice
 import HTTPFront
@@ -30,13 +31,15 @@ package struct NodeRoutes {
     /// Wraps the responder for one member's requests.
     package var wrapForMember: @Sendable (PeerIdentity, any Responder) -> any Responder = { $1 }
 
+    /// The client nodes that `cluster revoke` finds by a name or by the start of a key.
+    package var clientNodes: ReportedClientNodes = { [] }
     package var setupObserver: (any ClientSetupObserver)?
     package var removalObserver: (any RemovalObserver)?
     /// Is told how each pull in a tunnel has ended that the node could not serve.
     package var fallbackObserver: @Sendable (Request, Response) -> Void = { _, _ in }
 
     package var pageSources = PageSources()  // SEAM(status)
-    var fleet: FleetService?  // SEAM(status) SEAM(admin) SEAM(trust)
+    var fleet: FleetService?  // SEAM(status) SEAM(admin)
 
     init(of parts: [any NodePart], for serving: ServingComponents) {
         pageSources = PageSources(serving.configuration, serving.persistent)

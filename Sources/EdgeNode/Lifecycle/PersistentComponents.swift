@@ -3,10 +3,10 @@ import Bandwidth
 import ChunkStore
 import ClientAdmission
 import ClientConfig
+import ClientJoin
 import ContentPolicy
 import DeltaTransfer
 import FleetPack
-import FleetSiteJoin
 import Gossip
 import Hosting
 import NodeCluster

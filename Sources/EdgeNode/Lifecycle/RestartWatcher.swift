@@ -1,4 +1,4 @@
-import FleetSiteJoin
+import ClientJoin
 import NodeCluster
 import NodeConfig
 import Support

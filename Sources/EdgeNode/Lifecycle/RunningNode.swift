@@ -1,4 +1,4 @@
-import FleetSiteJoin
+import ClientJoin
 import Glibc
 import HTTPFront
 import MachineClients

@@ -59,9 +59,7 @@ extension ServingComponents {
         common.append(
             Router.Route(
                 .exact(PeerClientQuery.path), about: "a member's client listener and client nodes",
-                PeerClientQueryResponder(
-                    persistent.clientAuthority, table: added.fleet!.site.clientNodes.table))  // SEAM(trust)
-        )
+                PeerClientQueryResponder(persistent.clientAuthority, reported: added.clientNodes)))
         guard configuration.cluster.isParent else { return common }
         return common + statusRoutes(status, added).filter { $0.path == "/healthz" } + contentRoutes
     }

@@ -3,11 +3,11 @@ import Bandwidth
 import ChunkStore
 import ClientAdmission
 import ClientConfig
+import ClientJoin
 import ContentAdmin
 import ContentPolicy
 import DeltaTransfer
 import FleetHeadOffice
-import FleetSiteJoin
 import GoGit
 import GoProxyCore
 import Gossip

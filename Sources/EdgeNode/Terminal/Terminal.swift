@@ -1,4 +1,5 @@
 import Glibc
+import OperatorAPI
 import Support
 import Synchronization
 
@@ -9,6 +10,10 @@ enum Terminal {
     /// Writes a prompt without a line feed.
     static func prompt(_ text: String) { write(text, to: STDERR_FILENO) }
     static func printError(_ line: String) { write(TerminalText.lines(line) + "\n", to: STDERR_FILENO) }
+
+    static func show(json value: some Encodable) throws {
+        show(String(decoding: try JSONStyle.snakeCase.indented.encode(value), as: UTF8.self))
+    }
 
     /// Writes whole lines, which the caller has escaped.
     /// - Returns: false if the reader has gone away, as with `| head`.

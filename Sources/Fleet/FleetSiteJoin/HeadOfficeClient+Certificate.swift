@@ -1,5 +1,6 @@
 import AutoTLS
 import Certificates
+import ClientJoin
 import FleetModel
 import Glibc
 import Gossip

@@ -1,6 +1,7 @@
 import AsyncHTTPClient
 import Bandwidth
 import Certificates
+import ClientJoin
 import FleetModel
 import FleetRelay
 import Glibc

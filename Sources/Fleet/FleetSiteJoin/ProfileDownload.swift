@@ -1,5 +1,6 @@
 import Bandwidth
 import Certificates
+import ClientJoin
 import FleetModel
 import FleetPlan
 import NodeConfig
@@ -28,7 +29,11 @@ package struct ProfileDownload: Sendable {
         if let siteNodes {
             // `SiteNodeWatcher` searches for the site's nodes during an outage.
             guard isOffered, let current = try await siteNodes.currentEnrollment() else { return .unchanged }
-            return try await current.saveProfile(over: configuration)
+            switch try await current.saveProfile(over: configuration) {
+            case .discarded: return .saved(hash: nil)
+            case .active: return .saved(hash: current.profile.hash)
+            case .needsReload: return .needsReload
+            }
         }
         do {
             return try await download(for: configuration, isOffered: isOffered)

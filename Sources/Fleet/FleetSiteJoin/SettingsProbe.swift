@@ -1,4 +1,5 @@
 import Bandwidth
+import ClientJoin
 import NodeConfig
 import NodeEnvironment
 import Support

@@ -1,6 +1,7 @@
 import Access
 import AutoTLS
 import Certificates
+import ClientJoin
 import FleetModel
 import Glibc
 import Gossip

@@ -1,3 +1,5 @@
+import ArgumentParser
+
 extension FleetFeature {
     package static let commands = [
         CommandEntry(SetupCommand.self, .setup, 20, "Set up a head office: a registry with TLS and tokens"),
@@ -7,4 +9,10 @@ extension FleetFeature {
         CommandEntry(FleetCommand.self, .sites, 50, "Show the state of every site"),
         CommandEntry(PackageCommand.self, .sites, 80),
     ]
+
+    package static let kubernetesCommands: [any ParsableCommand.Type] = [
+        PrepareHeadOfficeCommand.self, SyncHeadOfficeCommand.self, JoinSecretCommand.self,
+    ]
+
+    package static var headOffice: (any HeadOfficeAccess)? { HeadOfficeEnrollment() }
 }

@@ -1,6 +1,5 @@
 import ArgumentParser
 import FleetHeadOffice
-import FleetModel
 import NodeConfig
 import StatusReport
 import Support
@@ -64,7 +63,7 @@ struct RolloutCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try options.location.client()
             let rollouts = try await client.fleet().rollouts
-            if options.json { return try FleetText.show(json: ["rollouts": rollouts]) }
+            if options.json { return try Terminal.show(json: ["rollouts": rollouts]) }
             guard rollouts.isEmpty else { return FleetText.rollouts(rollouts).forEach(Terminal.show) }
             for (name, own) in (try await client.status().report.node.site?.rollouts ?? [:]).sorted(by: {
                 $0.key < $1.key

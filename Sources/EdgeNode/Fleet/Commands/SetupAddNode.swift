@@ -1,7 +1,6 @@
 import AutoTLS
 import Certificates
 import FleetHeadOffice
-import FleetModel
 import Glibc
 import Gossip
 import HeadOfficeSetup
@@ -71,7 +70,7 @@ struct SetupAddNode {
         if !activation.isCurrent {
             Terminal.printError("note: start or restart this node first: edgenode run")
         }
-        guard !json else { return try FleetText.show(json: output) }
+        guard !json else { return try Terminal.show(json: output) }
         if let key = invitation.node {
             return Terminal.show(
                 """

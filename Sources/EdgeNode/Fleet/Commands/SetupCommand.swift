@@ -2,7 +2,6 @@ import Access
 import ArgumentParser
 import AutoTLS
 import Certificates
-import HeadOfficeSetup
 import NodeConfig
 import NodeEnvironment
 import Support
@@ -100,7 +99,7 @@ struct SetupCommand: AsyncParsableCommand {
         changed = changed || activation.changed
         guard json else { return try describe(after, isRunning: activation.isCurrent, changed: changed) }
         let clients = after.clientAccess
-        try FleetText.show(
+        try Terminal.show(
             json: Output(
                 changed: changed, running: activation.isCurrent, url: clients?.url,
                 registryHost: after.registryHosts.first, pin: clients?.pin,

@@ -1,5 +1,4 @@
 import AutoTLS
-import FleetModel
 import FleetSiteJoin
 import Gossip
 import HeadOfficeSetup
@@ -24,8 +23,8 @@ struct SetupJoin {
     private let options: ConfigurationOptions
     private let json: Bool
 
-    init(_ text: String, options: ConfigurationOptions, json: Bool) throws {
-        token = try NodeToken(parsing: text).fields
+    init(_ token: NodeToken, options: ConfigurationOptions, json: Bool) {
+        self.token = token.fields
         self.options = options
         self.json = json
     }
@@ -58,7 +57,7 @@ struct SetupJoin {
             changed: changed || activation.changed, running: activation.isCurrent,
             key: "\(cluster.admission.key.id)", url: clients?.url, pin: clients?.pin,
             clientCommand: clients?.clientCommand)
-        guard !json else { return try FleetText.show(json: output) }
+        guard !json else { return try Terminal.show(json: output) }
         Terminal.show(
             (output.changed
                 ? "joined the head office" : "nothing has changed; this node is in the head office")

@@ -1,6 +1,5 @@
 import Access
 import ArgumentParser
-import FleetModel
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
@@ -11,27 +10,9 @@ extension SiteScope.Mode: ExpressibleByArgument {}
 
 /// The options of `edgenode setup` that become settings in conf.d/setup.toml.
 struct SetupOptions: ParsableArguments {
-    /// An option with a default. `--converge` applies it only if it was given.
-    struct Name: ExpressibleByArgument {
-        let defaultValueDescription: String
-        let given: String?
-
-        var text: String { given ?? defaultValueDescription }
-
-        init(default text: String) {
-            defaultValueDescription = text
-            given = nil
-        }
-
-        init(argument: String) {
-            defaultValueDescription = argument
-            given = argument
-        }
-    }
-
     @Option(help: "The name of the registry, which is the first part of its images' names.")
-    var registry = Name(default: "site")
-    @Option(help: "The name of CI's token.") var user = Name(default: "ci")
+    var registry = DefaultedName(default: "site")
+    @Option(help: "The name of CI's token.") var user = DefaultedName(default: "ci")
     @Option(help: ArgumentHelp("A DNS name of this machine. May be repeated.", valueName: "host")) var name:
         [String] = []
     @Option(help: "The port to listen on, such as 443. The default is 4890.") var port: Int?

@@ -1,5 +1,5 @@
 import Certificates
-import FleetModel
+import ClientJoin
 import FleetSiteJoin
 import FoundationEssentials
 import NodeCluster
@@ -28,10 +28,10 @@ struct SiteJoin {
         let clientCommand: String?
     }
 
-    let command: JoinCommand
+    let command: JoinOptions
 
     func run(_ token: SiteToken) async throws {
-        let (loaded, file) = try command.options.load()
+        let (loaded, file) = try ConfigurationOptions(config: command.config).load()
         try loaded.checkIsNoClientNode()
         var before = loaded
         let data = DataDirectory(before.node.dataDirectory)
@@ -103,7 +103,7 @@ struct SiteJoin {
         let pin = after.tls == nil ? try after.servedCertificate?.publicKey.pin : nil
         let url = after.secureOrigin.map { "\($0)/client-config" }
         let curlOptions = pin.map { "-fsSk --pinnedpubkey \($0)" } ?? "-fsS"
-        try FleetText.show(
+        try Terminal.show(
             json: Summary(
                 changed: changed, site: outcome.enrollment.profile.site.name, key: outcome.enrollment.key,
                 running: isRunning, confirmed: isConfirmed, proxy: outcome.enrollment.proxy?.origin, pin: pin,

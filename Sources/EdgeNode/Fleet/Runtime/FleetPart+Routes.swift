@@ -30,6 +30,9 @@ extension FleetPart {
         routes.wrapForMember = { [service] peer, responder in
             service.responder(for: peer, over: joining.nodeTokens.responder(for: peer, over: responder))
         }
+        routes.clientNodes = { [table = service.site.clientNodes.table] in
+            table.value.rows.map { ClientProfile.Member(key: "\($0.key)", name: $0.value.report.name) }
+        }
         routes.setupObserver = parts.clients
         routes.removalObserver = parts.removals
         routes.fallbackObserver = PullObserver.observingFallbacks(

@@ -1,3 +1,4 @@
+import ClientJoin
 import FleetModel
 import FleetPlan
 import FleetSite

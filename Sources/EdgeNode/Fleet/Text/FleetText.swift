@@ -1,4 +1,3 @@
-import FleetHeadOffice
 import FleetModel
 import FoundationEssentials
 import Glibc
@@ -10,10 +9,6 @@ import Support
 
 /// Formats the fleet's status for a terminal.
 enum FleetText {
-    static func show(json value: some Encodable) throws {
-        Terminal.show(String(decoding: try JSONStyle.snakeCase.indented.encode(value), as: UTF8.self))
-    }
-
     /// The problems, and then the sites with the most urgent first.
     static func sites(_ fleet: FleetStatus, _ layout: FleetLayout = FleetLayout()) -> [String] {
         var summary =

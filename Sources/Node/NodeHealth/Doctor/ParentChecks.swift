@@ -1,4 +1,4 @@
-import FleetSiteJoin
+import ClientJoin
 import NodeConfig
 import StatusModel
 import Upstream

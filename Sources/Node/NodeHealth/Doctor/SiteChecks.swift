@@ -1,5 +1,5 @@
 import Certificates
-import FleetModel
+import ClientJoin
 import FleetSiteJoin
 import NodeConfig
 import NodeEnvironment

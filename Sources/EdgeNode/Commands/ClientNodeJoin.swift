@@ -1,4 +1,4 @@
-import FleetSiteJoin
+import ClientJoin
 import FoundationEssentials
 import MachineClients
 import NodeCluster
@@ -10,7 +10,7 @@ import Routing
 import Support
 
 /// `edgenode join` with a client token: enrolls the machine, starts its node, and configures its clients.
-struct ClientJoin {
+struct ClientNodeJoin {
     /// The output of `--json`.
     private struct Summary: Encodable {
         let changed: Bool
@@ -87,7 +87,7 @@ struct ClientJoin {
             say(isDryRun ? "this was a dry run; nothing was changed" : "nothing changed")
         }
         if command.json {
-            try FleetText.show(
+            try Terminal.show(
                 json: Summary(
                     changed: changed, dryRun: isDryRun, site: enrollment.profile.site,
                     key: isDryRun && outcome.isNew ? nil : enrollment.key, running: isRunning,

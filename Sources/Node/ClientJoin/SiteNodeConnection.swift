@@ -1,5 +1,4 @@
 import Bandwidth
-import FleetModel
 import Logging
 import NIOCore
 import NIOPosix

@@ -1,9 +1,8 @@
-import FleetModel
 import NodeConfig
 import NodeTrust
 import Testing
 
-@testable import FleetSiteJoin
+@testable import ClientJoin
 
 @Suite("A client node's choice among its site's nodes")
 struct SiteNodeSelectionTests {

@@ -1,4 +1,3 @@
-import FleetModel
 import NodeConfig
 import NodeTrust
 

@@ -1,4 +1,3 @@
-import FleetModel
 import Gossip
 import Logging
 import NodeConfig
@@ -9,19 +8,28 @@ import Support
 
 /// Tells a running node when it has joined or left a site. A reload cannot change its key, listeners or cluster.
 package struct EnrollmentWatcher: Sendable {
+    /// Enrolls the node at the head office that a token names, and saves the result.
+    package typealias Enroll = @Sendable (SiteToken, NodeConfiguration) async throws -> Void
+
     private static let joinSource = ProblemSource.site("join")
     private static let restartSource = ProblemSource.node("restart after a join")
 
     private let started: NodeConfiguration
     private let logger: Logger
     private let clock: any MonotonicClock
+    private let enroll: Enroll
 
-    /// - Parameter started: the configuration with which the node started.
-    package init(_ started: NodeConfiguration, logger: Logger, clock: any MonotonicClock = ContinuousClock())
-    {
+    /// - Parameters:
+    ///   - started: the configuration with which the node started.
+    ///   - enroll: is called for a site token in `cluster.join_token_file`.
+    package init(
+        _ started: NodeConfiguration, logger: Logger, clock: any MonotonicClock = ContinuousClock(),
+        enroll: @escaping Enroll
+    ) {
         self.started = started
         self.logger = logger
         self.clock = clock
+        self.enroll = enroll
     }
 
     /// Waits for a new enrollment, and returns the configuration to restart with, or nil if the task is cancelled.
@@ -105,10 +113,8 @@ package struct EnrollmentWatcher: Sendable {
                 return .seconds(2)
             }
             do {
-                let enroller = try await StateFile.onThread {
-                    try SiteEnroller(try SiteToken(parsing: text), configuration: try reading())
-                }
-                _ = try await enroller.enroll()
+                let token = try SiteToken(parsing: text)
+                try await enroll(token, try await StateFile.onThread { try reading() })
                 logger.problems.set(nil, for: Self.joinSource)
                 hasJoined.update { $0 = true }
                 return nil

@@ -1,6 +1,5 @@
 import Access
 import ClientConfig
-import FleetModel
 import Gossip
 import HTTPFront
 import Logging
@@ -60,6 +59,9 @@ package final class ClientNodeAuthority: ClientNodeLogins {
         var members: [Member]?
         var ownAddress: String?
     }
+
+    /// The most logins, and the most refused keys, that a member remembers.
+    private static let cacheLimit = 1024
 
     /// Increases whenever a profile may have changed, or a client node was removed.
     package let changes = Watched(0)
@@ -148,7 +150,7 @@ package final class ClientNodeAuthority: ClientNodeLogins {
         do {
             let login = try standing.rules.verify(login: token)
             state.withLock { state in
-                if state.version == version, state.logins.count < ClientNodeTable.limit {
+                if state.version == version, state.logins.count < Self.cacheLimit {
                     state.logins[token] = login
                 }
             }
@@ -172,7 +174,7 @@ package final class ClientNodeAuthority: ClientNodeLogins {
 
     private func noteRefusal(of key: NodeID) {
         let isNew = state.withLock {
-            $0.refusedKeys.count < ClientNodeTable.limit && $0.refusedKeys.insert(key).inserted
+            $0.refusedKeys.count < Self.cacheLimit && $0.refusedKeys.insert(key).inserted
         }
         if isNew { changes.update { $0 += 1 } }
     }

@@ -1,5 +1,3 @@
-import FleetModel
-import NodeTrust
 import Support
 
 /// The text that `edgenode setup --add-node` prints. It has the fields of a site token, and another prefix.

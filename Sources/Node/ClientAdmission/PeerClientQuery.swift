@@ -1,4 +1,3 @@
-import FleetModel
 import Gossip
 import HTTPFront
 import NodeTrust
@@ -25,9 +24,8 @@ package enum PeerClientQuery {
     }
 
     /// Returns the client nodes whose name is `text`, or whose key begins with it.
-    static func matches(of text: String, in table: ClientNodeTable) -> [ClientProfile.Member] {
+    static func matches(of text: String, in all: [ClientProfile.Member]) -> [ClientProfile.Member] {
         let start = text.hasPrefix(NodeID.prefix) ? text : NodeID.prefix + text
-        let all = table.rows.map { ClientProfile.Member(key: "\($0.key)", name: $0.value.report.name) }
         let found = all.filter { $0.name == text || $0.key.hasPrefix(start) }
         return Array(found.sorted { $0.key < $1.key }.prefix(matchLimit))
     }
@@ -51,14 +49,17 @@ package enum PeerClientQuery {
     }
 }
 
+/// Returns the keys and names of the client nodes that have reported to this node.
+package typealias ReportedClientNodes = @Sendable () -> [ClientProfile.Member]
+
 /// Answers a peer's `PeerClientQuery`.
 package struct PeerClientQueryResponder: Responder {
     private let authority: ClientNodeAuthority
-    private let table: Watched<ClientNodeTable>
+    private let reported: ReportedClientNodes
 
-    package init(_ authority: ClientNodeAuthority, table: Watched<ClientNodeTable>) {
+    package init(_ authority: ClientNodeAuthority, reported: @escaping ReportedClientNodes) {
         self.authority = authority
-        self.table = table
+        self.reported = reported
     }
 
     package func respond(to request: Request) -> Answer {
@@ -69,7 +70,7 @@ package struct PeerClientQueryResponder: Responder {
                 await authority.exchange(offered.value, in: &reply)
             }
             if let text = fields.values("find").first {
-                reply.clientNodes = PeerClientQuery.matches(of: text, in: table.value)
+                reply.clientNodes = PeerClientQuery.matches(of: text, in: reported())
             }
             do { return .json(try JSONCoding.encode(reply)) } catch {
                 return .text(.serviceUnavailable, "\(error)")

@@ -1,4 +1,4 @@
-import HeadOfficeSetup
+import NodeConfig
 import Support
 import Testing
 

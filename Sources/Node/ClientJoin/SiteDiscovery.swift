@@ -1,4 +1,3 @@
-import FleetModel
 import Gossip
 import NodeConfig
 import NodeTrust

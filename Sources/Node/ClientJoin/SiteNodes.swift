@@ -1,5 +1,4 @@
 import Bandwidth
-import FleetModel
 import NodeConfig
 import NodeTrust
 import Support

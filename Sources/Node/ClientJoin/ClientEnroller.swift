@@ -1,5 +1,4 @@
 import Bandwidth
-import FleetModel
 import Glibc
 import Gossip
 import NodeCluster

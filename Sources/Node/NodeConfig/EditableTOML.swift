@@ -1,4 +1,3 @@
-import NodeConfig
 import Support
 
 /// A TOML document in which single keys can be changed. All other lines stay as they are, including comments.

@@ -1,4 +1,3 @@
-import FleetModel
 import Glibc
 import Gossip
 import NodeTrust
@@ -104,9 +103,11 @@ extension ClientNodeAuthority {
     }
 
     /// Returns the client nodes with a name or key prefix that have reported to this node or to a peer that is up.
-    package func clientNodes(matching text: String, in table: ClientNodeTable) async -> [ClientProfile.Member]
+    /// - Parameter reported: those that have reported to this node.
+    package func clientNodes(matching text: String, among reported: [ClientProfile.Member]) async
+        -> [ClientProfile.Member]
     {
-        var found = PeerClientQuery.matches(of: text, in: table)
+        var found = PeerClientQuery.matches(of: text, in: reported)
         if let cluster {
             let peers = cluster.gossip.members.filter { [.alive, .suspect].contains($0.state) }.map(\.node)
             let replies = try? await peers.concurrentMap(atOnce: 32) { [network = cluster.network] in

@@ -1,5 +1,3 @@
-import FleetModel
-import FleetPlan
 import Logging
 import NodeConfig
 import NodeEnvironment
@@ -108,16 +106,24 @@ extension SiteNodeSelection.Status {
 }
 
 extension ClientEnrollment {
+    package enum SaveResult: Sendable {
+        /// The node has joined again in the meantime.
+        case discarded
+        /// The running node already has the profile.
+        case active
+        case needsReload
+    }
+
     /// Saves the profile and the addresses, unless the node could not start with them.
     /// - Parameter active: the configuration of the running node.
-    func saveProfile(over active: NodeConfiguration) async throws -> ProfileResult {
+    package func saveProfile(over active: NodeConfiguration) async throws -> SaveResult {
         let isSaved = try await StateFile.onThread {
             try validate()
             return try IdentityFiles(DataDirectory(active.node.dataDirectory)).save(self, isRefresh: true)
         }
-        guard isSaved else { return .saved(hash: nil) }
+        guard isSaved else { return .discarded }
         let isActive =
             active.clientProfile?.hash == profile.hash && active.clientProfile?.login == profile.login
-        return isActive ? .saved(hash: profile.hash) : .needsReload
+        return isActive ? .active : .needsReload
     }
 }
