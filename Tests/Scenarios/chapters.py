@@ -4,35 +4,23 @@ import re
 import unittest
 from pathlib import Path
 
-from harness import PROGRAM, ROOT, wait_until
+from harness import PROGRAM, ROOT
 from internet import Internet
 from machines import Machine
 from networks import Network, ShopNetwork
 from requirements import needs_root, needs_tools
+from shown_output import DURATIONS_AND_RATES, TIMES_AND_IDENTIFIERS
 from site_cache import CONTAINERD_IMAGE, DOCKER_IMAGE, MODULES
 from site_tutorial import GO
-from tutorials import Tutorial, missing_lines
+from tutorials import Tutorial
 
 HEADING_OR_BLOCK = re.compile(r"(?ms)^#+ (?P<heading>[^\n]*)$|^```(?P<kind>(?P<commands>sh)|\w*)\n(?P<body>.*?)^```\n(?:(?(commands)|(?!))\n```text\n(?P<output>.*?)^```\n)?")
-# Text that differs from run to run, besides the numbers that a tutorial ignores too.
-VARYING = re.compile(
-    r"""\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?Z?)? | \b\d\d:\d\d(:\d\d)?\b  # dates and times
-    | \b\d+(\.\d+){3}\b  # addresses
-    | (?<![\w:.@/-])\d+\.\d+\.\d+(\+[\w.]+)?(?![\w.])  # versions of edgenode
-    | \b[0-9a-f]{8,}\b  # digests and IDs
-    | (?<=ed25519:)[\w-]+ | (?<=sha256//)[\w+/=]+ | (?<=h1:)[\w+/=]+  # keys, pins and checksums
-    | \b\d+(\.\d+)?[ ]?(min|[kMG]B|[KMG]iB/s|[hd])\b""",
-    re.VERBOSE,
-)
-
-
-def stable(text):
-    """An HTTP status becomes a word, so that it is compared."""
-    return VARYING.sub("0", re.sub(r"(?<=HTTP/1.1 )\d{3}", r"status_\g<0>", text))
 
 
 class Chapter(Tutorial):
     """A section's `sh` blocks are numbered from 0. Those with output must be run."""
+
+    ignored = f"{TIMES_AND_IDENTIFIERS}|{DURATIONS_AND_RATES}"
 
     def __init__(self, name):
         self.blocks, self.files, heading = {}, {}, ""
@@ -45,26 +33,9 @@ class Chapter(Tutorial):
                 self.files.setdefault((heading, match["kind"]), []).append(match["body"])
         self.unused = {key for key, (_, shown) in self.blocks.items() if shown}
 
-    def missing_lines(self, shown, output):
-        return [line for line in shown.splitlines() if missing_lines(stable(line), stable(output))]
-
     def file(self, heading, index=0, kind="toml"):
         """Returns a block that is the content of a file."""
         return self.files[heading, kind][index]
-
-    def eventually(self, shell, heading, index=0, values=None):
-        """Repeats a block that only reads, until its output matches. Its commands may fail meanwhile."""
-
-        def matches():
-            try:
-                return [self.run(shell, heading, index, values)]
-            except AssertionError:
-                return None
-
-        try:
-            return wait_until(matches, heading)[0]
-        except AssertionError:
-            return self.run(shell, heading, index, values)
 
 
 @needs_root

@@ -84,7 +84,7 @@ class Short(Journey):
         self.assertEqual(self.internet.copies_sent(image), 1)
         self.assert_shared("payments", PRIVATE, "corp")
         self.release.wait_until_kept(PUBLIC, PRIVATE, NODE_IMAGE, PAUSE)
-        tutorial.run(shell, "Check that the images are stored")
+        tutorial.eventually(shell, "Check that the images are stored")
         self.assert_healthy()
 
         self.cluster.cut_wan(RESET)

@@ -16,7 +16,7 @@ class Bandwidth(FleetChapter):
         hq(RELEASE)
         update = image_of("1.1", patched(CONTENT, 1))
         self.push("1.1", update)
-        page.run(hq, "Layer deltas", 0)
+        page.run_update(hq, "Layer deltas")
         page.eventually(shop, "Layer deltas", 1)
 
         for _ in range(3):

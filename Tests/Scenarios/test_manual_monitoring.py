@@ -24,7 +24,10 @@ class Monitoring(ChapterScenario):
         may_fail = partial(machine.run, check=False)
         self.configure(machine, "store", '[store]\ncapacity = "20 GiB"\n')
         machine.run("systemctl start edgenode")
-        for _ in range(4):
+        self.pull(machine)
+        # The node fetches the image's attestation in the background. A pull before the layers are stored would not be a hit.
+        wait_until(lambda: "1 can be pulled offline" in machine.run("edgenode status"), "the image is complete")
+        for _ in range(3):
             self.pull(machine)
         chapter.eventually(machine.run, "Monitor nodes and sites")
         chapter.run(machine.run, "Collect metrics and logs")
@@ -58,7 +61,6 @@ class Monitoring(ChapterScenario):
             machine.run("edgenode join - --start", token)
         self.pull(first)
         chapter.eventually(office.run, "Monitor nodes and sites", 1)
-        wait_until(lambda: "100 % of these images" in first.run("edgenode status"), "the image is on both nodes")
         chapter.eventually(first.run, "Check what survives an outage")
 
         def in_any_order(commands):

@@ -16,6 +16,8 @@ from upgrades import create_key, installed_version, opt_in, status, upgrade, ver
 class SitesByRollout(EnrolledUpgrade):
     def test_tills_of_release_050_keep_pulling(self):
         self.chapter = Chapter("upgrade")
+        # The figures are those of the fleet in test_manual_upgrade.
+        self.chapter.compares_figures = False
         self.set_up_fleet("508b56a8", LATEST, "0.5.0")
         public_key = create_key(self.ci)
         for node in self.nodes:

@@ -41,7 +41,8 @@ class Journey(SiteTutorial):
 
         for shop in oslo, bergen:
             shop.restore_link()
-        second = self.release("Roll out an update", 2)
+        self.tutorial.run_update(self.ci.run, "Roll out an update")
+        second = self.pushed_id(2)
         self.tutorial.run(self.office.run, "Roll out an update", 1)
         self.tutorial.run(oslo.nodes[0].run, "Roll out an update", 2)
         for index, machine in enumerate([self.office, oslo.till, oslo.till]):
