@@ -34,6 +34,12 @@ SCENARIO_OPTIONS = (
 )
 
 
+def clock_shift() -> dict[str, str]:
+    """Returns the variables that move a suite to the date that ahead.sh has chosen."""
+    library = os.environ.get("TEST_CLOCK_LIBRARY")
+    return {"LD_PRELOAD": library, "CLOCK_BASE_OFFSET": os.environ["TEST_CLOCK_OFFSET"]} if library else {}
+
+
 def output_lines(command: list[str], environment: dict[str, str]) -> list[str]:
     return subprocess.check_output(command, env=environment, text=True).strip().splitlines()
 
@@ -60,7 +66,7 @@ class Source(ABC):
 class SwiftBundle(Source):
     def __init__(self, path: str) -> None:
         self.program = [path, "--testing-library", "swift-testing"]
-        self.environment = {name: value for name, value in os.environ.items() if name not in OTHER_BUILDS}
+        self.environment = {name: value for name, value in os.environ.items() if name not in OTHER_BUILDS} | clock_shift()
         # Swift Testing otherwise unwinds the stack at every `throw`, which takes most of the time of the simulations.
         self.environment["SWT_SWIFT_ERROR_BACKTRACING_ENABLED"] = "0"
 
@@ -82,7 +88,7 @@ class Scenarios(Source):
     def __init__(self, directory: str, node: str) -> None:
         self.directory = os.path.abspath(directory)
         self.program = ["/usr/bin/python3", "-B", "-P", "-u", str(Path(__file__).with_name("scenario_worker.py"))]
-        self.environment = {"PATH": "/usr/bin:/bin", "PYTHONPATH": self.directory, "EDGENODE": os.path.abspath(node)}
+        self.environment = {"PATH": "/usr/bin:/bin", "PYTHONPATH": self.directory, "EDGENODE": os.path.abspath(node)} | clock_shift()
         paths = [*OTHER_BUILDS, *INSTALLATIONS, *DIRECTORIES]
         self.environment |= {name: os.path.abspath(path) for name in paths if (path := os.environ.get(name))}
         self.environment |= {name: value for name in SCENARIO_OPTIONS if (value := os.environ.get(name))}

@@ -34,6 +34,10 @@ class APIServer:
         self.environment = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(self.port)}
         (self.folder / "tokens").write_text('admin,admin,1,"system:masters"\nreader,edgenode,2\n')
         subprocess.run(["openssl", "genrsa", "-out", self.folder / "account.key", "2048"], check=True, capture_output=True)
+        # The server's own certificate would be valid only at the machine's time, which need not be that of the test.
+        request = "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=api -keyout apiserver.key -out apiserver.crt"
+        names = "subjectAltName=IP:127.0.0.1,DNS:localhost"
+        subprocess.run(["openssl", *request.split(), "-days", "365", "-addext", names], cwd=self.folder, check=True, capture_output=True)
         self.run_program(
             "etcd", f"--data-dir={self.folder}/etcd", f"--listen-client-urls={self.etcd}", f"--advertise-client-urls={self.etcd}",
             f"--listen-peer-urls=http://127.0.0.1:{free_port()}",

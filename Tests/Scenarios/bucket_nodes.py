@@ -10,6 +10,7 @@ import uuid
 import zipfile
 
 from buckets import S3Server
+from dates import SHIFT
 from harness import wait_until
 from hosted_images import APP, DeletionScenario, hosted
 from requirements import needs_tools
@@ -44,7 +45,9 @@ def check(node):
 
 
 def await_saved(node):
-    wait_until(lambda: check(node)["summary"] == "available", "the bucket has everything", 30)
+    # The server keeps the real clock while a test runs at the date of its fixtures.
+    expected = "available; this machine's clock is wrong" if SHIFT else "available"
+    wait_until(lambda: check(node)["summary"] == expected, "the bucket has everything", 30)
 
 
 def await_problem(node, text):

@@ -14,6 +14,7 @@ from pathlib import Path
 from urllib.parse import quote
 from xml.etree import ElementTree
 
+from dates import machine_time, skip_when_ahead
 from harness import ROOT, Reply, wait_until
 from ports import free_port
 
@@ -37,6 +38,7 @@ class S3Server:
     """`kind` is "minio" or "seaweedfs". The server has one empty bucket, `name`."""
 
     def __init__(self, kind="minio", address="127.0.0.1", name="releases"):
+        skip_when_ahead("the S3 servers are Go programs, which ignore the shift")
         self.folder, self.address, self.name = tempfile.TemporaryDirectory(prefix="edgenode-s3-"), address, name
         folder, (self.port, *ports) = Path(self.folder.name), [free_port() for _ in range(8)]
         environment = {"HOME": str(folder), "PATH": "/usr/bin:/bin"}
@@ -78,7 +80,7 @@ class S3Server:
     def ask(self, method, key="", body=b"", query=None):
         path = quote(f"/{self.name}/{key}".rstrip("/"))
         text = "&".join(f"{name}={quote(value, safe='')}" for name, value in sorted((query or {}).items()))
-        payload, now = hashlib.sha256(body).hexdigest(), time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+        payload, now = hashlib.sha256(body).hexdigest(), time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(machine_time()))
         headers = {"host": f"{self.address}:{self.port}", "x-amz-date": now, "x-amz-content-sha256": payload}
         scope, signed = signature(method, path, text, headers, payload)
         names = ";".join(sorted(headers))

@@ -8,11 +8,11 @@ import re
 import subprocess
 import tempfile
 import time
-import unittest
 from collections import namedtuple
 from pathlib import Path
 
 from crashes import REPORTING, WatchedProcess
+from dates import SHIFT, DatedTest
 
 PROGRAM = os.environ["EDGENODE"]
 ROOT = Path(__file__).resolve().parents[2]
@@ -74,6 +74,7 @@ class Node:
             "EDGENODE_NODE_LISTEN": "127.0.0.1:0",
             "EDGENODE_STORE_RESERVED_FREE": "0",
             **REPORTING,
+            **SHIFT,
         }
 
     def write(self, name, text):
@@ -179,7 +180,7 @@ class Node:
         return self.put(repository, reference, image, login)
 
 
-class Scenario(unittest.TestCase):
+class Scenario(DatedTest):
     created_nodes = ()
 
     def describe_failure(self):

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from crashes import check_log
+from dates import skip_when_ahead
 from harness import ROOT, Reply, wait_until
 
 TOOLS = ROOT / ".cache/kubernetes"
@@ -49,6 +50,7 @@ class Host:
     """The init process is a shell that reads a pipe, so a host cannot outlive the test. Commands run in `directory`."""
 
     def __init__(self, directory, name, address, debian="trixie"):
+        skip_when_ahead("Kubernetes consists of Go programs, which ignore the shift")
         self.directory, self.name, self.address = directory, name, address
         self.init, self.pid, self.cgroups = None, "", []
         self.environment = {

@@ -11,6 +11,7 @@ import uuid
 from pathlib import Path
 
 from crashes import check_log
+from dates import skip_when_ahead
 from harness import PROGRAM, ROOT, wait_until
 from requirements import LATEST
 
@@ -79,6 +80,7 @@ class Machine:
 
         Only a machine with a disk can boot again.
         """
+        skip_when_ahead("a machine with systemd keeps the real clock")
         self.address = f"10.48.0.{NAMES.index(name) + 1}" if name in NAMES else None
         unified = next(line.split()[1] for line in Path("/proc/mounts").read_text().splitlines() if line.split()[2] == "cgroup2")
         own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2].strip()

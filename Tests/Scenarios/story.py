@@ -17,6 +17,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from crashes import REPORTING, WatchedProcess
+from dates import SHIFT
 from demo.link import Link
 from story_clients import CACHE, GO_RELEASE, ROOT, build, package, run, skopeo, unpack
 
@@ -33,7 +34,7 @@ class Program:
 
     def __init__(self, words: Sequence[str | Path], log: Path, ready: str, cleanup: contextlib.ExitStack) -> None:
         with log.open("w") as file:
-            self.process = WatchedProcess(words, file, env={"PATH": "/usr/bin:/bin", **REPORTING})
+            self.process = WatchedProcess(words, file, env={"PATH": "/usr/bin:/bin", **REPORTING, **SHIFT})
         cleanup.callback(self.stop)
         deadline = time.monotonic() + 120
         while not (found := re.search(ready, log.read_text())):

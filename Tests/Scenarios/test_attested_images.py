@@ -3,6 +3,7 @@
 import gzip
 import json
 import re
+import shutil
 import subprocess
 import tempfile
 import threading
@@ -11,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from attested_images import ARCHITECTURE, AttestedImage
+from dates import at_date_of
 from docker_model import SIGNATURE, Docker29, Host
 from harness import ROOT, Node, wait_until
 from layer_updates import APP
@@ -80,14 +82,12 @@ class Site(SiteScenario):
         self.expect(shop.ask("GET", f"{refresh}&script={version.decode()}"), 200)
         wait_until_ok(self.hq, "oslo")
 
+    @at_date_of("client-script-2")
     def test_the_stored_version_of_a_script_is_read(self) -> None:
         self.head_office()
         shop = self.enrolled_shop("oslo")
         shop.stop()
-        records = json.loads((ROOT / "Tests/Data/releases/client-script-2/clients.json").read_text())
-        for record in records["clients"].values():
-            record["lastSeen"] = int(time.time())
-        (data(shop) / "fleet/clients.json").write_text(json.dumps(records))
+        shutil.copyfile(ROOT / "Tests/Data/releases/client-script-2/clients.json", data(shop) / "fleet/clients.json")
         shop.start()
         self.assertIn("1 client (earlier at 10.9.0.8) must be set up again", shop.command("status", check=False).stdout)
 

@@ -13,6 +13,7 @@ import zipfile
 from pathlib import Path
 
 from cluster import ClusterScenario, alive_peers
+from dates import at_date_of
 from harness import PROGRAM, ROOT, basic, token, token_table, wait_until
 from upstreams import Image, Index, Registry, descriptor, digest_of, module_zip
 
@@ -300,6 +301,7 @@ class OneNode(BackupScenario):
             for tag in tags:
                 self.pulls(new, tag, images[int(tag[1:])])
 
+    @at_date_of("hosted-log")
     def test_a_released_backup_is_restored(self):
         with tarfile.open(FIXTURE) as archive:
             archive.extractall(self.folder)

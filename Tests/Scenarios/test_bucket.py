@@ -25,6 +25,7 @@ from bucket_nodes import (
     other_zip,
 )
 from cluster import status
+from dates import at_date_of
 from harness import ROOT, basic, wait_until
 from hosted_images import APP, hosted, referrer
 from layer_updates import UpdateScenario, below, builds
@@ -250,6 +251,7 @@ class OneNode(BucketScenario):
             self.assertEqual(set(pool.map(lambda number: self.manifest(node, f"x{number}").status, range(40))), {404})
         self.assertLess(len(gateway.requests), 12)
 
+    @at_date_of("bucket")
     def test_the_first_layout_opens(self):
         with tarfile.open(ROOT / "Tests/Data/releases/bucket/objects.tar.gz") as archive:
             for member in archive:

@@ -15,6 +15,7 @@ from bucket_nodes import (
 )
 from buckets import Relay
 from cluster import status
+from dates import at_date_of
 from harness import ROOT, wait_until
 from hosted_images import APP, hosted
 from upstreams import Image, digest_of
@@ -155,6 +156,7 @@ class Owners(BucketScenario):
         self.assertEqual(len(self.keys("log/owner-")), 2)
         wait_until(lambda: len(self.keys("log/copy-")) == len(self.keys("log/records-")), "all segments have copies", 20)
 
+    @at_date_of("bucket-owners")
     def test_the_first_layout_with_owners_opens(self):
         node, self.prefix = self.node(TABLES), "released"
         node.stop()

@@ -8,6 +8,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from api_server import APIServer
+from dates import at_date_of
 from harness import ROOT, basic, wait_until
 from ports import free_port
 from requirements import needs_tools
@@ -159,6 +160,7 @@ class Sites(SiteScenario):
         self.assertIn("edgenode site remove oslo", log)
         self.assertNotRegex(log, r"(.)\1{31}|edgenode-site-")
 
+    @at_date_of("head-office-chart")
     def test_the_saved_state_revokes_the_token_of_an_earlier_secret(self):
         hq = self.head_office()
         write_tokens(hq)
@@ -233,6 +235,7 @@ class Keys(SiteScenario):
         self.prepare(pod)
         self.assertNotIn("registry.hosted", (pod.folder / "conf.d/setup.toml").read_text())
 
+    @at_date_of("head-office-chart")
     def test_a_new_volume_gets_the_keys_of_a_saved_secret(self):
         saved = json.loads((FIXTURE / "keys.json").read_text())
         self.create_secret(saved)

@@ -22,6 +22,7 @@ from client_protocol import (
     base64url,
     proof_of,
 )
+from dates import at_date_of
 from harness import PROGRAM, ROOT, wait_until
 from ports import free_port
 from requirements import LATEST, needs_latest
@@ -318,6 +319,7 @@ class HeadOfficeRunners(AuthorityScenario):
         self.assertIn("edgenode-office-", hq.command("setup", "--add-node", "127.0.0.2").stdout)
 
 
+@at_date_of("client-trust")
 class Released(SiteAuthorityScenario):
     def test_a_new_node_of_the_stored_site_knows_its_client_nodes(self):
         hq = self.head_office()

@@ -12,6 +12,7 @@ from client_nodes import (
     data_directory,
     member_in_use,
 )
+from dates import at_date_of
 from harness import ROOT, basic, token, token_table, wait_until
 from layer_updates import Link
 from requirements import LATEST, needs_latest
@@ -130,6 +131,7 @@ class Members(FleetScenario):
         self.assertEqual(([till["name"] for till in listing["clientNodes"]], len(listing["peers"])), (["till-1"], 1))
 
 
+@at_date_of("client-lists")
 class StoredLists(FleetScenario):
     def test_the_stored_lists_open(self):
         self.hq = hq = self.node()

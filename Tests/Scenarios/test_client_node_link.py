@@ -16,6 +16,7 @@ from client_nodes import (
     problems,
 )
 from cluster import status
+from dates import at_date_of
 from harness import PROGRAM, ROOT, basic, token, token_table, wait_until
 from requirements import LATEST, needs_latest
 from rollouts import fleet, hours, key_of, pins, progress
@@ -221,6 +222,7 @@ class SeedList(LinkScenario):
         self.assertEqual((list(rollouts(till)), runs(till)), (["till"], []))
 
 
+@at_date_of("client-link")
 class Released(LinkScenario):
     def test_the_stored_formats_open(self):
         till = self.till(self.seed_list_site())

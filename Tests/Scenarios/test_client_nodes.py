@@ -21,6 +21,7 @@ from client_nodes import (
     problems,
 )
 from cluster import copy_data
+from dates import at_date_of
 from full_stores import MIB, mount_disk
 from harness import ROOT, token, token_table, wait_until
 from requirements import LATEST, needs_latest, needs_root
@@ -210,6 +211,7 @@ class Joining(Tills):
         self.assertFalse((data_directory(till) / "client").exists())
 
 
+@at_date_of("client-enrollment")
 class StoredEnrollment(Tills):
     def released_till(self):
         till = self.new_till(more=self.public)

@@ -3,9 +3,9 @@
 import re
 import shlex
 import shutil
-import time
 from urllib.parse import urlencode
 
+from dates import at_date_of
 from harness import ROOT, wait_until
 from rollouts import site_of
 from sites import SiteScenario
@@ -68,17 +68,17 @@ class Reports(SiteScenario):
             self.hq.command(*shlex.split(command))
         wait_until(lambda: all(self.shop.ask(*request).status == 200 for request in requests), "the pulls succeed")
 
+    @at_date_of("pull-causes")
     def test_the_stored_codes_apply(self) -> None:
         self.shop.stop()
-        # The records expire, so they get the present time.
-        records = re.sub(r"(?<=:)\d{10}\b", str(int(time.time())), (FIXTURE / "clients.json").read_text())
-        (data(self.shop) / "fleet/clients.json").write_text(records)
+        shutil.copyfile(FIXTURE / "clients.json", data(self.shop) / "fleet/clients.json")
         self.shop.start()
         shown = self.shop.command("status", check=False).stdout
         self.assertIn("sudo systemctl restart docker", shown)
         self.assertIn("--allow oci/site/payroll", shown)
 
 
+@at_date_of("pull-causes")
 class StoredReport(SiteScenario):
     def test_it_has_the_cause_of_a_failed_pull(self) -> None:
         hq = self.node()

@@ -1,16 +1,15 @@
 """The stored tokens, logins, ledger and enrollment of Tests/Data/releases/member-trust still work."""
 
 import re
-import time
 
 from client_nodes import enrollment
 from client_protocol import SELF, Proof, SimulatedTill, Token, proof_of
 from cluster import copy_data
+from dates import at_date_of
 from harness import ROOT
-from member_trust import DAY, TrustScenario, raw_key, restart
+from member_trust import TrustScenario, raw_key
 from networks import isolate
 from requirements import needs_root
-from test_site_agreement import set_clock
 
 FIXTURE = ROOT / "Tests/Data/releases/member-trust"
 
@@ -20,6 +19,7 @@ def stored(name: str) -> str:
 
 
 @needs_root
+@at_date_of("member-trust")
 class Stored(TrustScenario):
     def setUp(self) -> None:
         # The tokens and the enrollment name port 4901.
@@ -52,9 +52,6 @@ class Stored(TrustScenario):
     def test_both_versions_of_the_token_admit_a_machine(self) -> None:
         tokens = [Token(stored(name)) for name in ("token-1", "token-2")]
         self.assertEqual([token.version for token in tokens], [1, 2])
-        # The tokens were valid for seven days.
-        set_clock(self.two, tokens[0].issued + DAY - int(time.time()))
-        restart(self.two)
         for token in tokens:
             self.assert_pulls(self.till(token.text, f"till-{token.version}"), self.two)
 

@@ -4,6 +4,7 @@ import base64
 import json
 
 from cluster import ClusterScenario, alive_peers, copy_data, trust, wait_for_states
+from dates import at_date_of
 from harness import ROOT, wait_until
 from networks import isolate
 from ports import free_network
@@ -38,6 +39,7 @@ class Invitations(ClusterScenario):
         wait_for_states(first, **{f"n{number}": "alive"})
         return node
 
+    @at_date_of("zone-trust")
     def test_an_existing_cluster_trusts_its_members_after_one_command(self):
         registry = self.serve(Registry())
         registry.add("app", "1", Image("app"))
@@ -67,6 +69,7 @@ class Invitations(ClusterScenario):
         wait_until(lambda: second.ask("GET", "/v2/registry.example/app/manifests/1").status == 200, "a neighbor's tag is served")
         self.assertIn("nothing to change", first.command("cluster", "trust").stdout)
 
+    @at_date_of("zone-trust")
     def test_other_changes_of_a_certificate_keep_the_trust(self):
         first, second, third = nodes = [self.member(number, "after") for number in (1, 2, 3)]
         for node in nodes:

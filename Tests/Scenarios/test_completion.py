@@ -10,6 +10,7 @@ import time
 from attested_images import AttestedImage, Part
 from client_nodes import ClientNodeScenario, data_directory
 from cluster import ClusterScenario
+from dates import at_date_of
 from docker_model import Docker29
 from harness import ROOT, Scenario, basic, wait_until
 from layer_updates import UpdateScenario, below
@@ -290,6 +291,7 @@ class Restarts(Images, Scenario):
         node.start()
         self.wait_until_whole(node, image)
 
+    @at_date_of("completion-queue")
     def test_the_first_format_is_read_and_a_damaged_file_is_ignored(self):
         node = self.node(self.start_registry())
         image = self.publish("app", b"base", b"top")

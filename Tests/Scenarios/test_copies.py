@@ -9,6 +9,7 @@ import tarfile
 import zipfile
 from pathlib import Path
 
+from dates import at_date_of
 from harness import ROOT, Node, wait_until
 from hosted_images import APP, DeletionScenario, hosted
 from requirements import needs_root
@@ -202,6 +203,7 @@ class HeadOffice(RolloutScenario):
         self.site.command("import", self.site.folder / "bundle")
         self.assert_runs_fresh("pulled", OLD)
 
+    @at_date_of("head-office")
     def test_the_released_backup_is_restored(self) -> None:
         with tarfile.open(FIXTURES / "backup.tar.gz") as archive:
             archive.extractall(self.hq.folder)
@@ -235,6 +237,7 @@ class Log(DeletionScenario):
         node.wait_for_log("discarded 4 unreadable bytes")
         self.assertNotIn("log of hosted content", alarms(node))
 
+    @at_date_of("head-office")
     def test_the_released_position_is_read(self) -> None:
         node = self.node(hosted())
         node.stop()

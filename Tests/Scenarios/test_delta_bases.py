@@ -7,6 +7,7 @@ import tarfile
 import zipfile
 from pathlib import Path
 
+from dates import at_date_of
 from full_stores import FullStores
 from harness import basic, token, token_table, wait_until
 from layer_updates import APP, TAR, Link, UpdateScenario, below, changed, layers, metric
@@ -110,6 +111,7 @@ class Pulls(FullStores, UpdateScenario):
         self.expect(office.push("site/second", "v2", second), 201)
         self.assertLess(self.update(shop, link, second, repository="site/second"), 0.03)
 
+    @at_date_of("base-offer")
     def test_the_offer_of_a_release_is_understood(self):
         old, new = joined(kind="")
         office = self.node(self.upstream(self.registry(old, new)))
@@ -171,6 +173,7 @@ class OtherTransfers(FullStores, UpdateScenario):
             self.pull(office, tag, build, repository="site/app")
         self.assert_delta(shop)
 
+    @at_date_of("base-offer")
     def test_a_bundle_has_as_many_bases_as_the_importer_can_apply(self):
         old, new = joined(kind="")
         source = self.registry(new)

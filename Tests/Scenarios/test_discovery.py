@@ -9,6 +9,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import ClusterScenario, wait_for_states
+from dates import at_date_of
 from harness import ROOT, Scenario, wait_until
 from networks import CLONE_NEWNET, Namespace, Network, isolate
 from requirements import LATEST, needs_latest, needs_root
@@ -127,6 +128,7 @@ class PowerCut(Switch):
             server.sendto(data, ("10.9.0.101", PORT))
         self.assertEqual(received(stranger, 4) + received(server, 0), [])
 
+    @at_date_of("member-histories")
     def test_the_beacon_has_the_specified_format(self):
         node = self.machine("office", "10.9.0.1")
         restore(node, "office")
@@ -255,6 +257,7 @@ class Departed(ClusterScenario):
     def setUp(self):
         isolate(self, "10.9.0.0/24")
 
+    @at_date_of("member-histories")
     def test_the_stored_histories_apply(self):
         office, runner = self.node(), self.node()
         for node, name, host in (office, "office", 1), (runner, "runner", 3):

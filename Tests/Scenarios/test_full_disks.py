@@ -8,6 +8,7 @@ import shutil
 from pathlib import Path
 from typing import Any
 
+from dates import at_date_of
 from full_stores import MIB, RESERVE, data_directory, leave_room, mount_disk
 from harness import ROOT, Node, wait_until
 from layer_updates import APP, build, layers
@@ -209,6 +210,7 @@ class Reasons(RolloutScenario):
         self.assertEqual(found["whole_layers"], [{"reason": "source_has_no_deltas", "layers": 1, "lasting": False}])
         self.assertEqual(site_of(self.hq, "shop-a")["state"], "ok")
 
+    @at_date_of("whole-layers")
     def test_the_released_formats_open(self) -> None:
         signer = (RELEASED / "signer.txt").read_text().strip()
         office, shop = self.node(), self.node()

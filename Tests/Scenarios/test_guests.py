@@ -5,6 +5,7 @@ import shutil
 import sys
 import time
 
+from dates import at_date_of
 from harness import ROOT, token, token_table, wait_until
 from rollouts import progress, site_of
 from sites import ask_tls
@@ -123,6 +124,7 @@ class Platforms(GuestScenario):
         self.hq.stop()
         self.assertEqual(self.get(f"/v2/registry.test/till/blobs/{broken}"), 200)
 
+    @at_date_of("platform-claims")
     def test_the_stored_claims_apply(self) -> None:
         self.shop.stop()
         shutil.copy(ROOT / "Tests/Data/releases/platform-claims/clients.json", data(self.shop) / "fleet")

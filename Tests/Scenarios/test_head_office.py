@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from dates import at_date_of
 from harness import ROOT, wait_until
 from ports import free_port
 from rollouts import FAST, fleet, key_of, pins, progress, site_of
@@ -182,6 +183,7 @@ class Restored(OfficeScenario):
         wait_until(lambda: pins(hq) == pinned, "the pins return", 30)
         wait_until(lambda: not re.search("PROBLEM.*failed to pin", hq.command("status").stdout), "the problem ends")
 
+    @at_date_of("fleet-replicas")
     def test_the_released_setup_file_is_restored_with_the_identity(self):
         for more, options, is_restored in ("", [], True), ("", ["--no-identity"], False), ('[[registry.hosted]]\nname = "site"\n', [], False):
             node = self.node()
@@ -193,6 +195,7 @@ class Restored(OfficeScenario):
             if not is_restored:
                 self.assertIn("edgenode setup", Path(re.search(r"the saved file is (.*)", notes)[1]).read_text())
 
+    @at_date_of("fleet-replicas")
     def test_the_released_backup_is_restored(self):
         hq = self.node()
         hq.configure('[[registry.hosted]]\nname = "site"\n')

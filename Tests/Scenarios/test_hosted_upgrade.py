@@ -5,6 +5,7 @@ import random
 import tarfile
 
 from cluster import ClusterScenario, alive_peers, status
+from dates import at_date_of
 from harness import PROGRAM, ROOT, Scenario, wait_until
 from requirements import LEGACY, OLDER, needs_legacy, needs_older
 from upstreams import Image, Index, descriptor, digest_of, module_zip
@@ -16,6 +17,7 @@ TABLES = (
 )
 
 
+@at_date_of("hosted-log")
 class ReleasedLog(Scenario):
     def check(self, without):
         node = self.node()

@@ -14,6 +14,7 @@ from urllib.error import HTTPError
 
 from cluster import alive_peers
 from crashes import REPORTING
+from dates import SHIFT, at_date_of
 from harness import PROGRAM, ROOT, basic, token, token_table, wait_until
 from identity_provider import (
     ROOT_TOKEN,
@@ -52,7 +53,7 @@ def visit(opener, request, data=None):
 class LoginScenario(IdentityScenario):
     def setUp(self):
         self.home = self.node().folder
-        self.environment = {"PATH": f"{self.home}:/usr/bin:/bin", "HOME": str(self.home), **REPORTING}
+        self.environment = {"PATH": f"{self.home}:/usr/bin:/bin", "HOME": str(self.home), **REPORTING, **SHIFT}
         (self.home / "docker-credential-edgenode").symlink_to(PROGRAM)
         (self.home / "edgenode").symlink_to(PROGRAM)
 
@@ -250,6 +251,7 @@ class Revocation(IdentityScenario):
         shop.command("reload")
         self.expect(shop.ask("GET", "/v2/", second), 200)
 
+    @at_date_of("login")
     def test_the_first_formats_open(self):
         released, node = ROOT / "Tests/Data/releases/login", self.node("")
         data = next(node.folder.rglob("node.key")).parent
@@ -308,7 +310,7 @@ class RealClients(LoginScenario):
         if "IN_NAMESPACE" not in os.environ:
             # Real clients get a network that has only loopback.
             words = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", sys.executable, "-B", "-m", "unittest", self.id()]
-            self.environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "IN_NAMESPACE": "1", "PYTHONPATH": os.path.dirname(__file__), "EDGENODE": PROGRAM, **REPORTING}
+            self.environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "IN_NAMESPACE": "1", "PYTHONPATH": os.path.dirname(__file__), "EDGENODE": PROGRAM, **REPORTING, **SHIFT}
             self.user(*words)
             return
         provider, node = self.serve(Provider()), self.node()

@@ -14,6 +14,7 @@ import stat
 import subprocess
 from pathlib import Path
 
+from dates import at_date_of
 from harness import PROGRAM, ROOT, wait_until
 from ports import free_port
 from requirements import IS_SOAK, needs_root
@@ -192,6 +193,7 @@ class DamagedFiles(IdentityScenario):
         zero(data(spare) / "node.key")
         self.assertEqual(key_of(spare), key)
 
+    @at_date_of("identity-copy")
     def test_the_released_copies_open(self):
         fixture, node = ROOT / "Tests/Data/releases/identity-copy", self.machine("box")
         shutil.copytree(fixture / "data", data(node))

@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 from urllib.parse import urlencode
 
+from dates import at_date_of
 from harness import ROOT, Node, basic
 from identity_provider import (
     IMAGE,
@@ -245,6 +246,7 @@ class Sessions(IdentityScenario):
         self.fill(node)
         return node, tokens
 
+    @at_date_of("login")
     def test_a_login_of_an_earlier_version_is_revoked_although_it_was_not_recorded(self) -> None:
         for is_used in True, False:
             node, tokens = self.released("login")
@@ -253,6 +255,7 @@ class Sessions(IdentityScenario):
             self.assertEqual(node.command("logout", "--user", "corp/ALICE", check=False).returncode, 0 if is_used else 1)
             self.assert_refused(node, bearer(tokens["login"]), "revoked")
 
+    @at_date_of("login-2")
     def test_the_second_formats_open(self) -> None:
         node, tokens = self.released("login-2")
         self.assertIn("corp/U2", node.command("logout", "--user", "corp/bob@corp.example").stdout)

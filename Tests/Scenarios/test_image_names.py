@@ -3,6 +3,7 @@
 import json
 import shutil
 
+from dates import at_date_of
 from harness import ROOT, Scenario, wait_until
 from rollouts import pins
 from upstreams import Image
@@ -66,6 +67,7 @@ class Requests(NameScenario):
         hq.command("pin", "hq.corp.example/till")
         self.assertEqual(pins(hq), ["oci/site/till:latest"])
 
+    @at_date_of("registry-hosts")
     def test_stored_names_of_an_earlier_release_apply(self):
         gone = self.node("")
         gone.stop()

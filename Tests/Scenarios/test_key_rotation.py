@@ -5,6 +5,7 @@ import signal
 import threading
 
 from cluster import alive_peers, status, wait_for_states
+from dates import at_date_of
 from harness import ROOT, wait_until
 from layer_updates import APP, UpdateScenario
 from ports import free_network, free_port
@@ -158,6 +159,7 @@ class Rotation(UpdateScenario):
             self.assertEqual(result.returncode, code, result.stderr)
             self.assertIn(remedy, result.stderr)
 
+    @at_date_of("key-rotation")
     def test_the_released_formats_open(self):
         node = self.node()
         node.configure(f'[node]\nname = "office"\ndata_dir = "{node.folder}/data"\n[cluster]\nlisten = "{free_network()}.1:22891"\n')

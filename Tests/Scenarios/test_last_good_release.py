@@ -4,6 +4,7 @@ import json
 import random
 import shutil
 
+from dates import at_date_of
 from full_stores import data_directory
 from harness import ROOT, wait_until
 from layer_updates import APP
@@ -120,6 +121,7 @@ class Replicas(ReleaseScenario):
             self.pull(node, "v1", good)
 
 
+@at_date_of("last-good-release")
 class Released(RolloutScenario):
     def test_the_stored_record_opens(self):
         node = self.node()

@@ -10,6 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from dates import at_date_of
 from full_stores import FullStores
 from harness import basic, token, token_table, wait_until
 from layer_updates import (
@@ -455,6 +456,7 @@ class Bundles(FullStores, UpdateScenario):
         self.pull(self.ship, "v2", self.new)
 
 
+@at_date_of("layer-delta")
 class ReleasedBundle(FullStores, UpdateScenario):
     def test_a_bundle_of_format_2_is_imported(self):
         folder = Path(__file__).parents[1] / "Data/releases/layer-delta"

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from client_nodes import ClientNodeScenario, data_directory, problems
+from dates import at_date_of
 from harness import ROOT, Node, wait_until
 from internet import HUB, PROXY
 from ports import free_port
@@ -332,6 +333,7 @@ class OwnMachine(RouteScenario):
         self.assertEqual(self.digest(), COMPANY.digest)
         wait_until(lambda: "local_route_ignored" not in problems(self.edge), "the problem ends")
 
+    @at_date_of("machine-route")
     def test_the_released_formats_open(self) -> None:
         shutil.copytree(FIXTURE, data_directory(self.edge))
         released = (FIXTURE / "cached-sources.json").read_bytes()

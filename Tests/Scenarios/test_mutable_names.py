@@ -11,6 +11,7 @@ from contextlib import closing
 
 from checksum_database import NAME, ChecksumDatabase
 from cluster import ClusterScenario, wait_for_states
+from dates import at_date_of
 from harness import ROOT, Node, wait_until
 from requirements import LATEST, needs_latest
 from upstreams import (
@@ -119,6 +120,7 @@ class Tags(NameScenario):
         for node in one, three, two:
             self.assertEqual(self.pull(node), OLD.digest)
 
+    @at_date_of("name-records")
     def test_the_released_record_is_read(self):
         one, two = self.zone(2)
         self.release(OLD, one)

@@ -7,6 +7,7 @@ import shutil
 import time
 from typing import Any
 
+from dates import at_date_of
 from harness import ROOT, Node, wait_until
 from test_head_office import data
 from test_second_node import NodesScenario, run
@@ -89,6 +90,7 @@ class Tokens(NodesScenario):
             self.assertEqual(pending(one), {})
             self.assertIn(reason, self.refusal(two, token))
 
+    @at_date_of("head-office-nodes")
     def test_the_stored_formats_open(self) -> None:
         one, two = self.head_office(), self.new_machine("hq-2")
         token, file = invite(one)["token"], data(one) / "head-office.json"
@@ -97,7 +99,6 @@ class Tokens(NodesScenario):
         saved = json.loads((RELEASES / "head-office-nodes/head-office.json").read_text())
         old = saved["invitations"]["hq2.corp.example"]
         del old["node"]
-        old["expires"] = int(time.time()) + 86_400
         one.stop()
         file.write_text(json.dumps(saved))
         one.start()

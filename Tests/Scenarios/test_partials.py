@@ -9,6 +9,7 @@ import time
 from contextlib import closing, suppress
 
 import requirements
+from dates import at_date_of
 from harness import ROOT, basic, wait_until
 from upstreams import Image, digest_of
 from wan import PORT
@@ -111,6 +112,7 @@ class Offers(PartialScenario):
         holder.wait_for_log("got another digest")
         self.assertEqual(partial_files(holder, "*"), [])
 
+    @at_date_of("partial-offer")
     def test_the_stored_offer_is_served(self):
         holder, other = self.prepare(layer=bytes(range(251)) * 8000)
         holder.shut_down()

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from api_server import MERGE, APIServer, chart_object
 from client_protocol import SimulatedTill, Token
 from cluster import copy_data, trust
+from dates import at_date_of
 from harness import ROOT, Node, wait_until
 from ports import free_network, free_port
 from requirements import needs_tools
@@ -129,6 +130,7 @@ class PodCluster(SiteScenario):
         self.assertEqual(self.formed(*nodes), cluster)
         self.assertEqual(problems(nodes[0]), "")
 
+    @at_date_of("kubernetes-secret")
     def test_a_new_pod_joins_with_a_released_secret(self):
         self.set_keys(json.loads((FIXTURE / "secret.json").read_text()))
         old = self.pod(1, start=False)
@@ -137,6 +139,7 @@ class PodCluster(SiteScenario):
         self.formed(old, self.pod(2))
         self.assertNotIn("joined the cluster", old.log)
 
+    @at_date_of("zone-trust")
     def test_new_pods_are_trusted_once_an_existing_cluster_is(self):
         first = self.pod(1, start=False)
         copy_data(TRUST / "before/n1", first)
@@ -150,6 +153,7 @@ class PodCluster(SiteScenario):
         self.formed(first, second, third, fourth)
         wait_for(lambda: trust(fourth) == ["trusted"] * 4, "all pods are trusted")
 
+    @at_date_of("zone-trust")
     def test_a_released_secret_grants_trust(self):
         self.set_keys(json.loads((TRUST / "secret.json").read_text()))
         nodes = [self.pod(number) for number in (1, 2, 3)]

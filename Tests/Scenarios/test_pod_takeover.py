@@ -6,6 +6,7 @@ import socket
 import subprocess
 import time
 
+from dates import at_date_of
 from harness import PROGRAM, ROOT, Scenario, wait_until
 from ports import free_port
 
@@ -109,6 +110,7 @@ class Takeover(Scenario):
         self.assertIn("last-good-configuration", new.log)
         self.assertIn("3 GiB", copy.read_text())
 
+    @at_date_of("last-good-configuration")
     def test_a_released_copy_of_the_configuration_is_used(self):
         shutil.copytree(FIXTURE / "data", self.data)
         self.data.chmod(0o700)

@@ -4,6 +4,7 @@ import os
 import subprocess
 
 from crashes import REPORTING
+from dates import SHIFT
 from harness import PROGRAM, ROOT, wait_until
 from layer_updates import APP, Link, below, builds, metric
 from requirements import OLDER, needs_older, needs_root
@@ -136,7 +137,7 @@ class Mixed(RolloutScenario):
 
     @needs_root
     def test_peers_share_downloads_during_a_rolling_upgrade(self):
-        environment = {"PATH": f"/usr/sbin:/sbin:{os.environ['PATH']}", "EDGENODE": PROGRAM, "OLD_EDGENODE": OLDER, **REPORTING}
+        environment = {"PATH": f"/usr/sbin:/sbin:{os.environ['PATH']}", "EDGENODE": PROGRAM, "OLD_EDGENODE": OLDER, **REPORTING, **SHIFT}
         words = ["timeout", "--kill-after", "20", "600", "scripts/measure-cluster.sh", "upgrade"]
         result = subprocess.run(words, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)

@@ -18,6 +18,7 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 from client_nodes import ClientNodeScenario, data_directory
+from dates import at_date_of
 from harness import PROGRAM, ROOT, Node, Scenario, wait_until
 from networks import isolate
 from requirements import needs_root, needs_tools
@@ -327,6 +328,7 @@ class PrintedSettings(Scenario):
         node = self.node('[go]\nupstreams = "off"\nprivate = ["corp.example"]\n[[go.hosted]]\nmodules = ["corp.example", "unused.example"]\n')
         self.assertIn("export GONOSUMDB='corp.example'\n", node.command("client-config", "go").stdout)
 
+    @at_date_of("module-fallback")
     def test_the_first_format_of_unpublished_patterns_is_read(self) -> None:
         node = self.node()
         node.configure('[upstream]\nparent = "http://127.0.0.1:1"\n[[go.hosted]]\nmodules = ["own.example", "used.example"]\n')

@@ -5,6 +5,7 @@ import shutil
 import tarfile
 from pathlib import Path
 
+from dates import at_date_of
 from harness import token, token_table, wait_until
 from hosted_images import APP, DeletionScenario, hosted, referrer, rule, signature_tag
 from layer_updates import below
@@ -70,6 +71,7 @@ class Pins(DeletionScenario):
         spare.start()
         self.delete(spare, "1", 409)
 
+    @at_date_of("protections")
     def test_the_released_records_are_read(self):
         node = self.node()
         with tarfile.open(Path(__file__).parents[1] / "Data/releases/protections/store.tar.gz") as archive:
@@ -85,6 +87,7 @@ class Pins(DeletionScenario):
             self.push(node, f"b{number}", Image(number))
         self.assertIn("deleted 4 tags", node.command("retention").stdout)
 
+    @at_date_of("holds")
     def test_the_released_name_sets_and_owners_are_read(self):
         node = self.node()
         with tarfile.open(Path(__file__).parents[1] / "Data/releases/holds/data.tar.gz") as archive:

@@ -9,6 +9,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import ClusterScenario
+from dates import at_date_of
 from harness import ROOT, basic, token, token_table, wait_until
 from networks import isolate
 from ports import free_port
@@ -164,6 +165,7 @@ class SavedCredentials(PrivateScenario):
         self.pull(node, "report")
         self.assert_budget(time.monotonic() - start, 25)
 
+    @at_date_of("credential-hashes")
     def test_old_hashes_of_a_release_last_only_for_kept_images(self):
         node = self.node(self.table + f'[access]\noffline_grace = "1s"\n[keep]\nimages = ["{HOST}/shop/till:1"]\ninterval = "1s"\n')
         for name in ("report", "till"):

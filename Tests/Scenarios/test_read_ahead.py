@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster import ClusterScenario
+from dates import at_date_of
 from full_stores import mount_disk
 from harness import ROOT, Scenario, token, token_table, wait_until
 from layer_updates import Balancer, metric
@@ -287,6 +288,7 @@ class Batches(ModuleScenario):
         self.get_all(child, "mod")
         self.assertTrue(self.sent("?batch="))
 
+    @at_date_of("module-batch")
     def test_a_released_batch_is_used(self):
         child = self.start_child()
         reply = (200, {"Content-Type": BATCH_TYPE}, (BATCH_FIXTURE / "response.json").read_bytes())

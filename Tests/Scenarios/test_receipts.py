@@ -5,6 +5,7 @@ import json
 import re
 import shutil
 
+from dates import at_date_of
 from harness import ROOT, wait_until
 from ports import free_port
 from requirements import PREVIOUS, needs_previous
@@ -354,6 +355,7 @@ class TwoNodes(RestoreScenario):
         wait_until(lambda: self.is_admitted(shop), "the node returns", 30)
 
 
+@at_date_of("site-receipt")
 class Released(RestoreScenario):
     def test_the_released_receipt_opens_only_with_its_head_offices_key(self):
         hq = self.head_office()

@@ -3,9 +3,9 @@
 import json
 import re
 import shutil
-import time
 from functools import partial
 
+from dates import at_date_of
 from harness import ROOT, Node, token, token_table, wait_until
 from ports import free_port
 from rollouts import FAST, progress, site_of
@@ -186,13 +186,11 @@ class Decisions(RecoveryScenario):
         self.assertEqual(self.wait("30s"), 0)
         self.assertEqual(recovery(hq), {})
 
+    @at_date_of("recovery")
     def test_the_released_formats_open(self) -> None:
         hq = self.head_office()
         hq.stop()
         shutil.copytree(FIXTURE / "fleet", data(hq) / "fleet", dirs_exist_ok=True)
-        # The time since the file was saved counts against the seven days.
-        saved = data(hq) / "fleet/recovery.json"
-        saved.write_text(json.dumps(json.loads(saved.read_text()) | {"counted": int(time.time() * 1000)}))
         hq.start()
         kinds = [change["kind"] for change in recovery(hq)["pending"]]
         self.assertEqual((kinds, site_of(hq, "bergen")["state"]), (["removal", "rollout", "setting"], "problem"))

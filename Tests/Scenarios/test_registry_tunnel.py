@@ -11,6 +11,7 @@ import socket
 import ssl
 import tarfile
 
+from dates import at_date_of
 from full_stores import data_directory
 from harness import ROOT, Reply, basic, token, token_table, wait_until
 from machines import Machine
@@ -127,6 +128,7 @@ class Protocol(TunnelScenario):
         first.start()
         self.expect(ask(first), 404)
 
+    @at_date_of("registry-authority")
     def test_a_stored_ca_is_kept(self):
         node, name = self.machine("box"), "site/tls/registry-ca.pem"
         (data_directory(node) / "site/tls").mkdir(parents=True)

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import time
 
+from dates import at_date_of
 from full_stores import data_directory
 from harness import ROOT, wait_until
 from layer_updates import APP
@@ -89,6 +90,7 @@ class Runner(RunnerScenario):
         self.assert_succeeds(self.wait(shop, "--run"))
         self.assertEqual(runs(shop), [1, 2, 1])
 
+    @at_date_of("runners")
     def test_the_released_formats_open(self):
         signer = (RELEASED / "signer.txt").read_text().strip()
         office, shop = self.node(), self.node()

@@ -7,6 +7,7 @@ from functools import partial
 
 from client_nodes import member_in_use
 from cluster import alive_peers, trust
+from dates import at_date_of
 from harness import ROOT, Scenario, basic, wait_until
 from layer_updates import build, changed, layers, program
 from networks import isolate
@@ -62,8 +63,7 @@ class ReleasedFleet(SiteScenario):
         for blob in manifest["config"], *manifest["layers"]:
             reply = self.expect(node.ask("GET", f"/v2/{repository}/blobs/{blob['digest']}", login), 200)
             self.assertEqual(digest_of(reply.body), blob["digest"])
-        # A stored certificate that has expired is replaced after the start.
-        wait_until(lambda: is_valid(node, "localhost", node.ca), "the certificate is valid", 30)
+        self.assertTrue(is_valid(node, "localhost", node.ca))
 
     def assert_upgrades(self, in_scope):
         """Checks what all fleets have in common. `in_scope` is an image that shop-oslo may pull without a rollout."""
@@ -95,6 +95,7 @@ class ReleasedFleet(SiteScenario):
 
 
 @needs_root
+@at_date_of("0.4.0-fleet")
 class From040(ReleasedFleet):
     version, program_size = "0.4.0", 700_000
 
@@ -104,6 +105,7 @@ class From040(ReleasedFleet):
 
 
 @needs_root
+@at_date_of("0.5.0-fleet")
 class From050(ReleasedFleet):
     version, program_size = "0.5.0", 60_000
 
@@ -144,12 +146,11 @@ class From050(ReleasedFleet):
     def test_a_new_node_gets_the_ca_and_the_settings_of_its_site(self):
         self.released_office()
         shop = self.released_node("oslo-1", "127.0.0.1")
-        # The stored token expires after a week, and then only repeats a join.
         key = key_of(shop)
         shop.command("join", "-", stdin=self.tokens["site"])
         self.assertEqual(key_of(shop), key)
 
-        node = self.join(self.site("token", "shop-oslo")["token"], "oslo-3")
+        node = self.join(self.tokens["site"], "oslo-3")
         node.ca = shop.ca
         self.assertEqual(self.site("show", "shop-oslo")["sites"][0]["ca"], "head-office")
         self.assert_serves(node, "site/till:2")
@@ -157,6 +158,7 @@ class From050(ReleasedFleet):
 
 
 @needs_root
+@at_date_of("0.6.0-fleet")
 class From060(From050):
     version = "0.6.0"
 
@@ -189,6 +191,7 @@ class From060(From050):
 
 
 @needs_root
+@at_date_of("0.6.0")
 class ClusterFrom060(Scenario):
     fixture = ROOT / "Tests/Data/releases/0.6.0"
 
@@ -210,8 +213,6 @@ class ClusterFrom060(Scenario):
         for node in first, second:
             node.start()
         wait_until(lambda: alive_peers(first) == 1, "the members meet")
-        # The stored token expires after a week.
-        first.command("cluster", "init", "--zone", "shop-1", "--token-file", third.folder / "join.token")
         third.start()
         wait_until(lambda: alive_peers(third) == 2, "the new member meets both")
         self.assertEqual(trust(third), ["trusted"] * 3)

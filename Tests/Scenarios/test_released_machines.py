@@ -6,6 +6,7 @@ import tarfile
 import tomllib
 from pathlib import Path
 
+from dates import at_date_of
 from harness import PROGRAM, ROOT, Scenario, wait_until
 from machines import Machine
 from networks import isolate
@@ -79,6 +80,7 @@ class Kubernetes(KubernetesMachine):
 
 
 @needs_root
+@at_date_of("508b56a8")
 class Node(Scenario):
     def setUp(self) -> None:
         # The node has saved the address of its former peer.

@@ -6,12 +6,13 @@ import tarfile
 from pathlib import Path
 
 from bucket_nodes import BucketScenario, await_saved, large
+from dates import at_date_of
 from harness import ROOT, Node, basic, wait_until
 from hosted_images import APP, DeletionScenario, hosted
 from ports import free_network
-from rollouts import FAST, key_of, pins, progress
+from rollouts import FAST, pins, progress
 from test_originals import lose_index, quarantined, store
-from test_tls import authority, handshake, openssl
+from test_tls import authority, handshake
 from test_webhooks import Endpoint
 from upstreams import Image, Registry, digest_of
 
@@ -33,6 +34,7 @@ def unpack(name: str, folder: Path) -> Path:
     return folder
 
 
+@at_date_of("862ec42a")
 class ReleasedScenario(DeletionScenario):
     def released(self, name: str) -> Node:
         """Returns a node with this data directory, which has not been started."""
@@ -47,8 +49,19 @@ class ReleasedScenario(DeletionScenario):
 
 
 class Cluster(ReleasedScenario):
-    def join_again(self, shop: Node, office: Node) -> None:
-        """Follows docs/upgrade.md: that release did not save the shop, which stopped first, and the shop's token has expired."""
+    def start_cluster(self, days_later: int = 0) -> tuple[Node, Node]:
+        office, shop, network = self.released("office"), self.released("shop"), free_network()
+        for number, node in enumerate([office, shop], 1):
+            base = f'[node]\nname = "n{number}"\n[cluster]\nlisten = "{network}.{number}:22891"\nseeds = ["{network}.1:22891"]\n'
+            own = KEEP + '[tls]\nnames = ["till.internal"]\n' if node is shop else ""
+            node.configure(base + own + FAST + REPLICATED + retention(3) + MODULES + "replicas = 2\n")
+            node.environment["CLOCK_OFFSET"] = str(days_later * 86_400)
+            node.start()
+        return office, shop
+
+    def test_a_member_whose_token_has_expired_joins_again(self) -> None:
+        """Follows docs/upgrade.md: that release did not save the shop, which stopped first."""
+        office, shop = self.start_cluster(days_later=8)
         wait_until(lambda: "invitation expired" in shop.command("peers").stdout, "the shop is rejected")
         token = office.command("cluster", "invite", "--role", "private").stdout
         shop.stop()
@@ -56,19 +69,12 @@ class Cluster(ReleasedScenario):
         shop.command("join", "-", stdin=token)
         shop.start()
         self.wait_for_peers([office, shop])
+        self.assert_tags(shop, *BUILDS)
 
     def test_certificates_and_protections_stay_in_effect(self) -> None:
-        office, shop, network = self.released("office"), self.released("shop"), free_network()
-        trusted = office.write("released.crt", authority(office).read_text())
-        for number, node in enumerate([office, shop], 1):
-            base = f'[node]\nname = "n{number}"\n[cluster]\nlisten = "{network}.{number}:22891"\nseeds = ["{network}.1:22891"]\n'
-            own = KEEP + '[tls]\nnames = ["till.internal"]\n' if node is shop else ""
-            node.configure(base + own + FAST + REPLICATED + retention(3) + MODULES + "replicas = 2\n")
-            node.start()
-        # A member inherits no names from a certificate that has expired.
-        if openssl(store(shop).parent, "openssl x509 -checkend 0 -in tls/node.crt").returncode != 0:
-            office.command("tls", "grant", key_of(shop), "till.internal")
-        self.join_again(shop, office)
+        trusted = authority(self.released("office"))
+        office, shop = self.start_cluster()
+        self.wait_for_peers([office, shop])
         for node, name in (office, "n1"), (shop, "till.internal"), (shop, "registry.corp.example"):
             wait_until(lambda node=node, name=name: handshake(node, name, trusted), f"a certificate for {name}", 30)
         wait_until(lambda: progress(office, "n2").get("state") == "complete", "the rollout is complete", 30)
@@ -90,7 +96,7 @@ class Cluster(ReleasedScenario):
     def test_a_backup_restores_the_ca_and_the_pins(self) -> None:
         node = self.node()
         node.configure(f'[node]\nname = "n1"\n[cluster]\nlisten = "{free_network()}.1:22891"\n' + hosted() + MODULES)
-        node.command("restore", "--allow-old", unpack("backup", node.folder / "backup"))
+        node.command("restore", unpack("backup", node.folder / "backup"))
         node.start()
         self.assert_tags(node, *BUILDS, "v1", "split")
         self.assertIn(f"oci/{APP}:build-1", pins(node))
@@ -183,7 +189,7 @@ class Bucket(BucketScenario, ReleasedScenario):
     def test_a_backup_in_a_bucket_is_restored(self) -> None:
         node = self.node()
         node.configure(hosted() + MODULES + self.s3.settings(node, None))
-        node.command("restore", "--allow-old", self.backup)
+        node.command("restore", self.backup)
         node.start()
         self.assert_tags(node, *BUILDS)
         self.assert_module(node)

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 from functools import partial
 
+from dates import at_date_of
 from harness import ROOT, Node, wait_until
 from ports import free_port
 from requirements import needs_root, needs_tools
@@ -77,6 +78,7 @@ class OneNode(SiteScenario):
         node.start()
         wait_until(lambda: b"\nremoved " in node.ask("GET", "/client-config/refresh").body, "the refresh data names the removed node", 60)
 
+    @at_date_of("removed-nodes")
     def test_the_stored_format_opens(self) -> None:
         node = self.machine("box")
         (data(node) / "site").mkdir(parents=True)

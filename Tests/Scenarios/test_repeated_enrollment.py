@@ -5,6 +5,7 @@ import shutil
 import textwrap
 
 from cluster import alive_peers
+from dates import at_date_of
 from harness import ROOT, wait_until
 from layer_updates import Link, Tunnel
 from ports import free_port
@@ -168,6 +169,7 @@ class Repetition(SiteScenario):
         node.configure(f'[upstream]\nproxy = "{first.url}"\n')
         self.assertIn("overridden by upstream.proxy", node.command("config", "show").stdout)
 
+    @at_date_of("saved-proxy")
     def test_a_released_enrollment_has_its_proxy(self):
         node = self.machine("box")
         del node.environment["HTTPS_PROXY"]

@@ -5,6 +5,7 @@ import random
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
+from dates import at_date_of
 from full_stores import FullStores
 from harness import ROOT, token_table, wait_until
 from layer_updates import APP, Link, builds
@@ -131,6 +132,7 @@ class History(RevisionScenario):
         self.assertIn("use --canary 'shop-a' --canary 'shop-b'", created.stderr)
         self.assertEqual(self.rollout("wait", "--timeout", "12s", check=False).stderr.count("no site matches --canary"), 1)
 
+    @at_date_of("rollout-withdrawn")
     def test_stored_formats_open(self):
         for fixture, field, values in (
             ("rollout/office", "author", [None]),

@@ -6,6 +6,7 @@ import random
 import shutil
 import time
 
+from dates import at_date_of
 from full_stores import FullStores
 from harness import ROOT, Node, token, token_table, wait_until
 from layer_updates import APP, below, builds, layers
@@ -524,6 +525,7 @@ class Offline(FullStores, RolloutScenario):
         failed = carry()
         self.assertEqual((failed.returncode, "not installed: the pin" in failed.stderr), (1, True), failed.stderr)
 
+    @at_date_of("rollout")
     def test_the_released_formats_open(self):
         key = (RELEASED / "signer").read_text().strip()
         ship = self.ship(key)

@@ -7,6 +7,7 @@ import shutil
 from client_nodes import OPEN_TO_CLIENTS, data_directory, problems
 from client_protocol import unbase64url
 from cluster import status, wait_for_states
+from dates import at_date_of
 from harness import PROGRAM, ROOT, Node, token, token_table, wait_until
 from member_trust import DAY
 from requirements import V060, needs_v060
@@ -320,6 +321,7 @@ class NewCluster(SeedList):
         box.command("cluster", "init", "--replace")
         self.assert_refuses(box, PAYROLL, self.payroll)
 
+    @at_date_of("0.7.0/moved-clusters")
     def test_the_released_record_of_a_move_is_read(self) -> None:
         (node,) = self.seed_list(1, more=self.private_source())
         self.cache(node, PAYROLL, self.payroll)

@@ -3,6 +3,7 @@
 import json
 import shutil
 
+from dates import at_date_of
 from full_stores import data_directory
 from harness import PROGRAM, ROOT, wait_until
 from layer_updates import APP
@@ -56,6 +57,7 @@ class Rules(RuleScenario):
         self.assert_succeeds(self.wait(self.hq, "--run"))
         self.assertEqual((runs(canary), runs(other)), ([1, 2, 3, 5], [1]))
 
+    @at_date_of("run-retry")
     def test_the_stored_formats_open(self):
         signer = (RELEASED / "signer.txt").read_text().strip()
         office, shop = self.node(), self.node()

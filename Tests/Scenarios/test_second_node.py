@@ -6,6 +6,7 @@ import shutil
 import time
 from functools import partial
 
+from dates import at_date_of
 from harness import ROOT, basic, token_table, wait_until
 from ports import free_port
 from rollouts import FAST
@@ -90,6 +91,7 @@ class SecondNode(NodesScenario):
         self.assertIn("mistyped", self.refusal(two, token[:-4]))
         self.assertFalse((two.folder / "conf.d").exists())
 
+    @at_date_of("head-office-nodes")
     def test_the_stored_tokens_open(self):
         one, two = self.head_office(), self.new_machine("hq-2")
         # A running node would restart itself, which qemu-user cannot do in test_arm64_formats.

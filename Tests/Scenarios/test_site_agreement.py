@@ -5,6 +5,7 @@ import shutil
 import subprocess
 
 from client_nodes import data_directory, problems
+from dates import at_date_of
 from harness import ROOT, wait_until
 from layer_updates import APP, Link, below
 from requirements import LATEST, needs_latest
@@ -274,6 +275,7 @@ class WithoutWan(WanScenario):
         wait_until(lambda: "site/app" not in second.command("pins").stdout, "the removal arrives")
 
 
+@at_date_of("site-rollback")
 class Released(HandScenario):
     def test_the_stored_formats_open(self):
         first, second = self.shops("shop-a", "shop-a")

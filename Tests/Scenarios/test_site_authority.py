@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from dates import at_date_of
 from harness import ROOT, wait_until
 from ports import free_port
 from requirements import needs_root
@@ -99,6 +100,7 @@ class Nodes(SiteScenario):
         self.site("set", "oslo", "--certificate-name", "192.168.7.5")
         wait_until(lambda: is_valid(node, "192.168.7.5", root) and site_of(hq, "oslo")["state"] == "ok", "the problem ends", 60)
 
+    @at_date_of("site-authority")
     def test_a_released_enrollment_serves_its_certificate(self):
         node = self.machine("box")
         (data(node) / "site").mkdir(parents=True)
@@ -178,6 +180,7 @@ class HeadOffice(InventoryScenario):
         node.start()
         self.assertTrue(is_valid(node, "localhost", root))
 
+    @at_date_of("site-authority")
     def test_the_released_inventory_yields_the_same_ca(self):
         self.restart((FIXTURE / "inventory.jsonl").read_bytes())
         bearer = "Bearer " + json.loads((FIXTURE / "site/enrollment.json").read_text())["login"]

@@ -6,6 +6,7 @@ import random
 import shutil
 import time
 
+from dates import at_date_of
 from harness import ROOT, wait_until
 from layer_updates import build
 from sites import SiteScenario
@@ -80,6 +81,7 @@ class Checks(InventoryScenario):
         self.assertIn(digest, self.expect(self.hq.ask("GET", node.report(), login("shop-old")), 200).body)
         self.assertEqual(self.site("show", "shop-old")["sites"][0]["settings"]["nodes"][0]["state"], "unsupported")
 
+    @at_date_of("site-config")
     def test_the_stored_format_opens(self):
         self.restart((FIXTURE / "inventory.jsonl").read_bytes())
         profile = json.loads(self.expect(self.profile("a"), 200).body)

@@ -4,6 +4,7 @@ import json
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
+from dates import at_date_of
 from harness import ROOT, wait_until
 from rollouts import FAST, fleet, key_of, site_of
 from sites import SiteScenario
@@ -195,6 +196,7 @@ class Storage(InventoryScenario):
         self.restart(intact)
         self.assertEqual(self.nodes(), {"shop": ["one", "two"]})
 
+    @at_date_of("site-inventory")
     def test_the_fixture_merges_to_the_same_state_in_either_order(self):
         lines = (FIXTURE / "inventory.jsonl").read_bytes().splitlines(keepends=True)
         for journal in lines, lines[::-1] * 2:

@@ -10,6 +10,7 @@ import ssl
 import subprocess
 
 from cluster import alive_peers
+from dates import at_date_of
 from harness import ROOT, basic, token_table, wait_until
 from layer_updates import Link, Tunnel
 from ports import free_port
@@ -286,6 +287,7 @@ class Join(SiteScenario):
         node.start()
         self.expect(node.ask("GET", TILL), 200)
 
+    @at_date_of("site-enrollment")
     def test_a_released_enrollment_yields_the_same_keys(self):
         fixture, node = ROOT / "Tests/Data/releases/site-enrollment", self.machine("box")
         (data(node) / "site").mkdir(parents=True)

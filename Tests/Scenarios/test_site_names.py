@@ -3,6 +3,7 @@
 import json
 import shutil
 
+from dates import at_date_of
 from harness import ROOT, basic, wait_until
 from ports import free_port
 from rollouts import wait_until_ok
@@ -70,6 +71,7 @@ class Names(SiteScenario):
         hq.start()
         self.assertIn(f"{OLD}:4890", told(node))
 
+    @at_date_of("client-names")
     def test_released_names_and_certificates_apply(self):
         node = self.machine("box")
         shutil.copytree(FIXTURE / "data", data(node))

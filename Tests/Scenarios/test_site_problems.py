@@ -5,6 +5,7 @@ import re
 import shutil
 import sys
 
+from dates import at_date_of
 from full_stores import data_directory
 from harness import PROGRAM, ROOT, Scenario, wait_until
 from ports import free_port
@@ -128,6 +129,7 @@ class Lists(Scenario):
         for path in "/", "/?fleet", "/?site=shop-10", "/api/v1/fleet":
             self.assertNotRegex(self.expect(office.ask("GET", path), 200).body.decode(), "secret:|<b>")
 
+    @at_date_of("reported-problems")
     def test_the_stored_reports_open(self):
         office = self.node()
         shutil.copytree(FIXTURE / "office", data_directory(office))

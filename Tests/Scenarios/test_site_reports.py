@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from cluster import ClusterScenario
+from dates import at_date_of
 from harness import PROGRAM, ROOT, wait_until
 from requirements import needs_root
 from rollouts import FAST, RolloutScenario, fleet, hours, key_of, progress, site_of
@@ -218,6 +219,7 @@ class ConfiguredByHand(RolloutScenario, ClusterScenario):
         self.hq.command("fleet", "forget", key_of(original))
         self.reaches("shop-a", "complete")
 
+    @at_date_of("site-reports")
     def test_a_stored_table_keeps_its_clones(self):
         office = self.node("")
         office.stop()

@@ -4,6 +4,7 @@ import json
 import shutil
 import sys
 
+from dates import at_date_of
 from harness import ROOT, basic, wait_until
 from hosted_images import referrer, signature_tag
 from layer_updates import build, changed, layers, program
@@ -177,6 +178,7 @@ class HeadOffice(ScopeScenario):
             self.assertEqual(result.returncode, 64, result.stdout)
             self.assertIn(reason, result.stderr)
 
+    @at_date_of("site-scopes")
     def test_the_fixture_keeps_its_scopes_after_a_change_by_release_0_4_0(self):
         hq = self.head_office()
         hq.stop()

@@ -8,6 +8,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from unittest import mock
 
+from dates import at_date_of
 from harness import PROGRAM, ROOT, wait_until
 from internet import serve_dns
 from kubernetes_cluster import CONTROL, KUBELET, poll
@@ -179,6 +180,7 @@ class Refusals(SiteScenario):
     def test_a_node_that_is_not_enrolled(self):
         Waiter(self, self.node("").url, "app:1").exits(78, "is not enrolled")
 
+    @at_date_of("former-images")
     def test_reads_the_released_record_of_former_images(self):
         node = self.node()
         node.configure(f'[[registry.upstream]]\nname = "registry.test"\nurl = "http://127.0.0.1:{free_port()}"\n')

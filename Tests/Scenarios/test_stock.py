@@ -5,6 +5,7 @@ import random
 import shutil
 import threading
 
+from dates import at_date_of
 from harness import ROOT, wait_until
 from hosted_images import signature_tag
 from layer_updates import APP, build
@@ -156,6 +157,7 @@ class Stocking(RolloutScenario):
         self.hq.command("reload")
         stocked(self.hq)
 
+    @at_date_of("platforms")
     def test_the_released_formats_open(self):
         office = self.node()
         shutil.copytree(RELEASED / "office", office.folder / ".local/share/edgenode")

@@ -8,6 +8,7 @@ from contextlib import closing
 from pathlib import Path
 
 from cluster import ClusterScenario, status
+from dates import at_date_of
 from harness import ROOT, Node, wait_until
 from networks import Namespace
 from ports import free_network
@@ -130,6 +131,7 @@ class Figure(ClusterScenario):
             pull(node, "app:v1", self.image)
         wait_for_figure(nodes, survive=3, not_trusted=1)
 
+    @at_date_of("store-profiles")
     def test_the_stored_history_makes_a_node_the_place_for_copies(self):
         def history(node):
             return Path(node.folder, ".local/share/edgenode/cluster/uptime.json")

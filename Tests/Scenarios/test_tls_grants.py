@@ -5,6 +5,7 @@ import re
 import shutil
 
 from cluster import ClusterScenario
+from dates import at_date_of
 from harness import ROOT, wait_until
 from test_tls import authority, handshake, openssl
 
@@ -128,6 +129,7 @@ class Grants(ClusterScenario):
         wait_until(lambda: "lacks b.internal" in shop.log, "the issuer responds")
         self.assertEqual(certified(shop), {"till.internal"})
 
+    @at_date_of("tls-grants")
     def test_the_released_format_opens(self):
         node = self.node()
         node.configure("")

@@ -5,6 +5,7 @@ import shutil
 import sys
 import time
 
+from dates import at_date_of
 from harness import ROOT, Node, token, token_table, wait_until
 from layer_updates import APP
 from rollouts import RolloutScenario, fleet, key_of, site_of
@@ -96,6 +97,7 @@ class UnknownNodes(SiteScenario, RolloutScenario):
         [site] = self.site("adopt", "--all")["sites"]
         self.assertEqual((len(site["nodes"]), advice(hq)), (1, ""))
 
+    @at_date_of("site-reports")
     def test_the_table_of_the_previous_release_keeps_counting(self):
         hq = self.hq
         self.add_site("depot")

@@ -9,6 +9,7 @@ from contextlib import closing
 
 from attested_images import attestation_of
 from client_nodes import OPEN_TO_CLIENTS, ClientNodeScenario, problems
+from dates import at_date_of
 from harness import ROOT, Node, basic, token, token_table, wait_until
 from requirements import LATEST, needs_latest
 from test_mutable_names import NameScenario
@@ -290,6 +291,7 @@ class Imports(IncidentScenario):
         import_image(two, "meter", IMAGES["meter"], "--public")
         self.expect(self.ask_tag(three, "meter"), 404)
 
+    @at_date_of("0.7.0/imported-names")
     def test_the_stored_mark_of_an_import_is_read(self):
         one, two = self.hub_nodes(2)
         import_image(one, "meter", IMAGES["meter"], "--public")

@@ -10,6 +10,7 @@ import time
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
 
+from dates import at_date_of
 from harness import ROOT, token, token_table, wait_until
 from requirements import LEGACY
 from upstreams import Server, module_zip
@@ -220,6 +221,7 @@ class Distribution(VulnerabilityScenario):
         self.assertEqual(node.ask("GET", "/vulndb/vulndb.zip").body, source.files["vulndb.zip"])
 
 
+@at_date_of("vulnerabilities")
 class Released(VulnerabilityScenario):
     def test_a_bundle_with_a_database_is_imported(self):
         node = self.node(BUNDLES_ONLY + DENY)

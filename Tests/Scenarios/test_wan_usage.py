@@ -6,6 +6,7 @@ import re
 import shutil
 from typing import Any
 
+from dates import at_date_of
 from full_stores import data_directory
 from harness import ROOT, Node, Scenario, wait_until
 from rollouts import progress, site_of
@@ -76,16 +77,19 @@ class StoredReports(Scenario):
         office.start()
         return office
 
+    @at_date_of("link-bytes")
     def test_a_report_has_the_traffic_and_its_period(self) -> None:
         office = self.office("link-bytes")
         expected = json.loads((RELEASED / "link-bytes/health.json").read_text())
         self.assertEqual(site_of(office, "shop-a")["nodes"][0]["health"], expected)
         self.assertEqual(site_metric(office, "link_bytes"), expected["link_bytes"])
 
+    @at_date_of("other-zone-bytes")
     def test_a_report_has_the_content_for_other_zones(self) -> None:
         health = site_of(self.office("other-zone-bytes"), "depot")["nodes"][0]["health"]
         self.assertEqual(health, json.loads((RELEASED / "other-zone-bytes/health.json").read_text()))
 
+    @at_date_of("whole-layers")
     def test_an_earlier_report_is_not_shown_as_all_traffic(self) -> None:
         office = self.office("whole-layers")
         self.assertRegex(office.command("fleet").stdout, r"at least [\d.]+ \w+ +unknown")

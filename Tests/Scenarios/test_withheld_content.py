@@ -9,6 +9,7 @@ from pathlib import Path
 
 from client_nodes import OPEN_TO_CLIENTS, ClientNodeScenario, data_directory
 from cluster import alive_peers
+from dates import at_date_of
 from full_stores import mount_disk
 from harness import ROOT, Node, Reply, basic, token, token_table, wait_until
 from ports import free_port
@@ -213,6 +214,7 @@ class ClientNodes(Withholding):
         box.command("rm", PAYROLL)
         wait_until(lambda: not any(data_directory(box).glob(layer)), "the layer is deleted")
 
+    @at_date_of("store-owner")
     def test_the_released_record_is_read_and_a_damaged_one_opens_nothing(self) -> None:
         box = self.standalone(more=OPEN_TO_CLIENTS)
         box.start()

@@ -6,6 +6,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import alive_peers, status
+from dates import at_date_of
 from harness import ROOT, token_table, wait_until
 from ports import free_network
 from test_git import GitServer
@@ -285,6 +286,7 @@ class Logins(ZoneScenario):
         self.pull(node, "till")
         self.assert_refused(node, "till", [OTHER])
 
+    @at_date_of("shared-logins")
     def test_the_first_format_with_rejections_opens(self):
         node = self.node(self.table + f'[keep]\nimages = ["{TILL}:1", "{HOST}/shop/report:1"]\ninterval = "1s"\n')
         for name in IMAGES:

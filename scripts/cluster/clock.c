@@ -1,7 +1,7 @@
 /* Shifts the wall clock of a process, for LD_PRELOAD; monotonic clocks stay right. The offset in seconds is CLOCK_OFFSET,
-   or the 64-bit integer in the file CLOCK_OFFSET_FILE, which may change while the process runs. A deadline on the wall
-   clock is shifted back, because the kernel's clock is right. The file BOOT_ID_FILE replaces the kernel's boot ID, so
-   that a restart looks like a reboot. */
+   or the 64-bit integer in the file CLOCK_OFFSET_FILE, which may change while the process runs. CLOCK_BASE_OFFSET is
+   added to it, and moves a whole test to another date. A deadline on the wall clock is shifted back, because the kernel's
+   clock is right. The file BOOT_ID_FILE replaces the kernel's boot ID, so that a restart looks like a reboot. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -17,11 +17,12 @@
 #include <time.h>
 #include <unistd.h>
 
-static int64_t fixed_offset;
+static int64_t base_offset, fixed_offset;
 static const volatile int64_t *current_offset = &fixed_offset;
 
 __attribute__((constructor)) static void read_environment(void) {
-    const char *text = getenv("CLOCK_OFFSET"), *path = getenv("CLOCK_OFFSET_FILE");
+    const char *base = getenv("CLOCK_BASE_OFFSET"), *text = getenv("CLOCK_OFFSET"), *path = getenv("CLOCK_OFFSET_FILE");
+    if (base) base_offset = atol(base);
     if (text) fixed_offset = atol(text);
     if (!path) return;
     int file = open(path, O_RDONLY);
@@ -31,7 +32,7 @@ __attribute__((constructor)) static void read_environment(void) {
     close(file);
 }
 
-static long offset(void) { return *current_offset; }
+static long offset(void) { return base_offset + *current_offset; }
 
 /* Above this, seconds count from 1970 and not from the machine's start. */
 static int is_time_of_day(const struct timespec *time) { return time->tv_sec > 500000000; }
