@@ -38,7 +38,7 @@ struct HostedFront: Sendable {
             settings.store = { $0.capacity = capacity }
         }
         try await RegistryNode.runningWithHosting(FakeRegistry(), settings) { running in
-            mesh?.add(node, running.coordinator, hosting: running.hosting)
+            mesh?.add(node, running.coordinator, hosting: running.host)
             try await RegistryFront.serving(running) { try await body(HostedFront(front: $0)) }
         }
     }

@@ -40,7 +40,7 @@ struct PublishedModuleTests {
         settings.peers = { _ in mesh.reach(of: number) }
         mesh.change(number) { $0.roles = [.private, .resolver] }
         try await TestNode.runningWithHosting(settings, modules: [hosted]) { node in
-            mesh.add(number, node.coordinator, hosting: node.hosting)
+            mesh.add(number, node.coordinator, hosting: node.host)
             try await nodes(count, replicas: replicas, on: mesh, started: started + [node], body)
         }
     }
