@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPages
 import Foundation
 import HTTPFront
 import Problems
@@ -25,8 +26,11 @@ struct PublicStatusTests {
     ]
 
     private func get(_ path: String, _ status: NodeStatus) async -> String {
+        var pages = PageSources()
+        pages.additions = FleetAdditions()
         let router = Router(
-            StatusResponders.routes(source: StatusTests.Fixed(value: status), metrics: Metrics()))
+            StatusResponders.routes(
+                source: StatusTests.Fixed(value: status), metrics: Metrics(), pages: pages))
         return await Got.reading(await router.respond(to: Request(target: path)).response()).text
     }
 
@@ -54,7 +58,7 @@ struct PublicStatusTests {
         }
         var status = try NodeStatus(from: FillingDecoder(flags: true))
         // The public view omits facts, and the remedies of failed pulls, instead of replacing them.
-        status.site?.failedPulls = [FailedPull(name: "a", reason: "b", clients: 7, code: "c")]
+        status.siteProgress?.failedPulls = [FailedPull(name: "a", reason: "b", clients: 7, code: "c")]
         status.activeProblems = [Problem(code: "a", severity: .error, subject: "b", facts: [:], since: 7)]
         status.alarmDetails = status.activeProblems
         #expect(try shape(status.publicView) == shape(status))
@@ -82,7 +86,7 @@ struct PublicStatusTests {
 private struct FillingDecoder: Decoder, SingleValueDecodingContainer {
     let flags: Bool
     var codingPath: [any CodingKey] = []
-    var userInfo: [CodingUserInfoKey: Any] { [:] }
+    var userInfo: [CodingUserInfoKey: Any] { SiteSection.userInfo(decoding: NodeStatus.Site.self) }
 
     struct Unsupported: Error {}
 

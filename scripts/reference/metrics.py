@@ -1,4 +1,4 @@
-"""The metrics reference, from the metrics of an example node that uses every feature (`Metrics.example()`)."""
+"""The metrics reference, from the metrics of an example node that uses every feature (`Metrics.example`)."""
 
 import re
 import sys
@@ -83,7 +83,7 @@ def check_complete(metrics: dict[str, Metric], sources: Path) -> None:
     if computed := {name for name in named if name.endswith("(")} | (metrics.keys() - named):
         sys.exit(f"write the name of each metric as one string literal, and rebuild: {', '.join(sorted(computed))}")
     if missing := named - metrics.keys() - NOT_METRICS:
-        sys.exit(f"make these metrics appear in Metrics.example(), and rebuild: {', '.join(sorted(missing))}")
+        sys.exit(f"make these metrics appear in Metrics.example or in a feature's exampleMetrics, and rebuild: {', '.join(sorted(missing))}")
 
 
 def page(text: str, sources: Path) -> list[str]:

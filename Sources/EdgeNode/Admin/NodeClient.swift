@@ -9,10 +9,13 @@ import NodeConfig
 import OperatorAPI
 import StatusReport
 import Support
+import Synchronization
 import Upstream
 
 /// The HTTP client through which commands talk to a running node.
 package struct NodeClient: Sendable {
+    private static let siteType = Mutex<(any SiteStatus.Type)?>(nil)
+
     private let base: String
     private let token: String?
     /// The `Authorization` header for a node that the user named by its URL.
@@ -254,6 +257,9 @@ package struct NodeClient: Sendable {
         return try await route.response.decode(response)
     }
 
+    /// Sets the type as which `status` decodes the field `site`, for the whole process.
+    static func decodeSites(as type: (any SiteStatus.Type)?) { siteType.withLock { $0 = type } }
+
     /// Returns the node's status, both decoded and as the original text.
     /// - Throws: `CommandFailure` if the server is not a node of this version.
     package func status() async throws -> (report: NodeStatusReport, text: String) {
@@ -265,7 +271,7 @@ package struct NodeClient: Sendable {
                     + (answer.status == 401 ? loginHint : ""))
         }
         do {
-            return (try JSONStyle.snakeCase.decode(NodeStatusReport.self, from: answer.body), answer.text)
+            return (try NodeStatusReport(json: answer.body, site: Self.siteType.withLock { $0 }), answer.text)
         } catch {
             throw CommandFailure(.badData, "the server is not an edgenode of this version: \(error)")
         }

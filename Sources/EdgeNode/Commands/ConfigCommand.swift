@@ -45,9 +45,9 @@ struct ConfigCommand: ParsableCommand {
             if let first = mistakes.first {
                 throw CommandFailure(first.status, mistakes.map(\.message).joined(separator: "\n"))
             }
-            let hosting = configuration.hostingWarnings(as: configuration.storedMembership)
+            let added = Features.all.flatMap { $0.warnings(about: configuration) }
             let membership = configuration.membershipProblem.map { ["\($0)"] } ?? []
-            for warning in configuration.unknownNameWarnings + hosting.map(\.description) + membership {
+            for warning in configuration.unknownNameWarnings + added.map(\.description) + membership {
                 Terminal.printError("edgenode: warning: \(warning)")
             }
             Terminal.show("\(file ?? "the defaults (no configuration file)"): no errors")

@@ -61,7 +61,9 @@ struct DoctorCommand: AsyncParsableCommand {
         Terminal.printError(
             "edgenode: \(reason), so these checks use this shell's environment, which may differ from the node's"
         )
-        let doctor = Doctor(configuration: configuration, saved: configuration, file: file, running: runFile)
+        let doctor = Doctor(
+            configuration: configuration, saved: configuration, file: file, running: runFile,
+            added: Features.findings)
         try show(
             try await doctor.findings(after: ConfigurationChecks.valid(file), offline: offline) + findings)
     }

@@ -58,7 +58,7 @@ struct DumpReferenceCommand: ParsableCommand {
                     commands: group.entries.map(\.command).compactMap { $0.configuration.commandName })
             },
             settings: try NodeConfiguration.parse(text, environment: ["HOME": "/"]).names,
-            metrics: try Metrics.example().render(),
+            metrics: try Metrics.example(adding: Features.all.flatMap { try $0.exampleMetrics() }).render(),
             problems: ProblemCatalog.sections.map {
                 .init(title: $0.title, codes: $0.codes.map(Description.Code.init))
             })

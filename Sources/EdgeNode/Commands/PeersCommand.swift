@@ -1,5 +1,4 @@
 import ArgumentParser
-import FleetModel
 import FoundationEssentials
 import NodeCluster
 import NodeConfig
@@ -26,12 +25,12 @@ struct PeersCommand: AsyncParsableCommand {
         private enum CodingKeys: CodingKey { case clientNodes }
 
         let report: ClusterSummary
-        let clientNodes: [MachineList.Machine]
+        let clientNodes: (any Encodable)?
 
         func encode(to encoder: any Encoder) throws {
             try report.encode(to: encoder)
             var container = encoder.container(keyedBy: CodingKeys.self)
-            if !clientNodes.isEmpty { try container.encode(clientNodes, forKey: .clientNodes) }
+            if let clientNodes { try container.encode(clientNodes, forKey: .clientNodes) }
         }
     }
 
@@ -44,20 +43,17 @@ struct PeersCommand: AsyncParsableCommand {
         let found = if let url { try await NodeClient(url: url).cluster() } else { try await report(options) }
         guard let report = found else { throw CommandFailure(.unavailable, "that node is not in a cluster") }
         let client = try url.map { try NodeClient(url: $0) } ?? options.loadForRunningNode().runningNode()
-        let clientNodes = await client.machines(ofSite: nil) ?? MachineList()
+        var clientNodes: ClientNodeListing?
+        for feature in Features.all where clientNodes == nil {
+            clientNodes = await feature.clientNodes(of: client)
+        }
         guard !json else {
-            let listing = Listing(report: report, clientNodes: clientNodes.machines)
+            let listing = Listing(report: report, clientNodes: clientNodes?.json)
             let encoder = JSONEncoder(formatting: [.prettyPrinted, .sortedKeys])
             Terminal.show(String(decoding: try encoder.encode(listing), as: UTF8.self))
             return
         }
-        for line in table(report) + lines(of: clientNodes) { Terminal.show(line) }
-    }
-
-    private static func lines(of clientNodes: MachineList) -> [String] {
-        guard !clientNodes.machines.isEmpty else { return [] }
-        let notes = clientNodes.problemLines + [clientNodes.incompleteNotice].compactMap(\.self)
-        return Table.machines(clientNodes, in: .text).paragraph + notes.map(TerminalText.line)
+        for line in table(report) + (clientNodes?.lines ?? []) { Terminal.show(line) }
     }
 
     static func report(_ options: ConfigurationOptions) async throws -> ClusterSummary {

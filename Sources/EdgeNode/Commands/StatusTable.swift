@@ -1,4 +1,3 @@
-import FleetModel
 import NodeConfig
 import Prefetch
 import StatusReport
@@ -136,11 +135,7 @@ enum StatusTable {
             rows.append(
                 ("warming", "\(list.name): \(list.words(size: ByteSize.rounded, time: WarmProgress.time))"))
         }
-        for (name, progress) in (node.site?.rollouts ?? [:]).sorted(by: { $0.key < $1.key }) {
-            rows.append(("rollout", rollout(name, progress)))
-        }
-        if let notice = node.site?.recovery { rows.append(("recovery", notice)) }
-        for failure in node.site?.failedPulls ?? [] { rows.append(("failed pull", failure.summary)) }
+        rows += node.site?.content?.rows(time: WarmProgress.time) ?? []
         if let clients = node.httpClients {
             let shown = clients.map {
                 "\($0.address) (\($0.connections > 0 ? "connected" : uptime($0.lastSeenSeconds) + " ago"))"
@@ -155,11 +150,6 @@ enum StatusTable {
         for check in node.checks ?? [] { rows.append((check.name, check.summary)) }
         if let keep = node.keep { rows.append(("keep", keep.summary)) }
         return rows + node.problemRows
-    }
-
-    static func rollout(_ name: String, _ progress: RolloutProgress) -> String {
-        "\(name): \(progress.summary(time: WarmProgress.time))"
-            + (progress.activeRevision.map { "; revision \($0) is active" } ?? "")
     }
 
     static func store(of node: NodeStatus) -> String {

@@ -1,4 +1,3 @@
-import FleetModel
 import HTTPFront
 import NodeCluster
 import NodeConfig

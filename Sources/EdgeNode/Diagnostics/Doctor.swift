@@ -1,4 +1,3 @@
-import FleetHeadOffice
 import FoundationEssentials
 import Glibc
 import Gossip
@@ -12,27 +11,48 @@ import StatusReport
 import Support
 
 /// The checks of `edgenode doctor`. They run in the node, or in the command if no node can run them.
-struct Doctor: Sendable {
-    let configuration: NodeConfiguration
+package struct Doctor: Sendable {
+    /// The places in the list of findings at which features add theirs, in the order of the list.
+    package enum Step: Sendable {
+        case enrollment
+        case access
+        case stoppedNode
+        case clientNodes(NodeClient)
+        case runningNode(NodeClient, NodeStatus)
+        /// Skipped by `--offline`, as is `remoteStorage`.
+        case login
+        case remoteStorage
+    }
+
+    typealias AddedChecks = @Sendable (Step, Doctor) async throws -> [Finding]
+
+    package let configuration: NodeConfiguration
     /// The configuration as it is on disk now, which differs from a node's after `join` or `cluster init`.
-    let saved: NodeConfiguration
+    package let saved: NodeConfiguration
     /// The main configuration file.
-    let file: String?
+    package let file: String?
     /// How to reach the running node. It is nil if there is none, and a failure if its run file is unreadable.
     let running: Result<RunFile?, CommandFailure>
+    let added: AddedChecks
 
     /// - Parameters:
     ///   - first: the finding about the configuration.
     ///   - offline: whether to skip the upstream checks.
     func findings(after first: Finding, offline: Bool) async throws -> [Finding] {
         let served = await served()
-        let (local, key) = try await DataDirectory.threads.get().run { localFindings(served: served) }
-        let (ofNode, status) = await node(ClusterChecks(configuration: saved, key: key))
-        var findings = [first] + local + ofNode
+        let threads = try DataDirectory.threads.get()
+        let (local, key) = try await threads.run { localFindings(served: served) }
+        var findings = [first] + local
+        findings += try await added(.enrollment, self)
+        findings += try await threads.run { LegacyClientChecks.findings(saved) }
+        findings += try await added(.access, self)
+        let (ofNode, status) = try await node(ClusterChecks(configuration: saved, key: key))
+        findings += ofNode
         if !offline {
             findings += await SiteChecks(configuration).login()
+            findings += try await added(.login, self)
             findings += await UpstreamChecks.findings(configuration, version: Version.text)
-            findings += await BucketChecks.findings(configuration, version: Version.text)
+            findings += try await added(.remoteStorage, self)
         }
         guard let status else { return findings }
         let site = configuration.enrollment?.profile.site.name
@@ -44,10 +64,6 @@ struct Doctor: Sendable {
         let (key, ofMachine) = MachineChecks(configuration: configuration).all(served: served)
         var findings = ofMachine
         findings += ClusterChecks(configuration: saved, key: key).papers() + SiteChecks(saved).local
-        findings += LegacyClientChecks.findings(saved)
-        let dropIns = file.flatMap { ConfigurationFile.dropInDirectory(of: $0) }
-        let isSetUp = dropIns.map { access("\($0)/setup.toml", F_OK) == 0 } ?? false
-        findings += AccessChecks.findings(configuration, isSetUp: isSetUp)
         return (findings, key)
     }
 
@@ -62,21 +78,21 @@ struct Doctor: Sendable {
 
     /// Checks the running node, or runs the checks that are possible when none is running.
     /// - Returns: the findings, and the status of a running node.
-    private func node(_ cluster: ClusterChecks) async -> ([Finding], NodeStatus?) {
+    private func node(_ cluster: ClusterChecks) async throws -> ([Finding], NodeStatus?) {
         let machine = MachineChecks(configuration: configuration)
         do {
-            guard let running = try running.get() else { return (await absent(machine, cluster), nil) }
+            guard let running = try running.get() else { return (try await absent(machine, cluster), nil) }
             let client = NodeClient(running, in: machine.folder)
             let status = try await client.status().report.node
             return (try await present(client, status, process: running.process, cluster), status)
         } catch is NodeClient.Unreachable {
-            return (await absent(machine, cluster), nil)
+            return (try await absent(machine, cluster), nil)
         } catch {
             return ([.bad("node", "\(error)")], nil)
         }
     }
 
-    private func absent(_ machine: MachineChecks, _ cluster: ClusterChecks) async -> [Finding] {
+    private func absent(_ machine: MachineChecks, _ cluster: ClusterChecks) async throws -> [Finding] {
         if machine.folder.isInUse {
             return [
                 .bad(
@@ -89,7 +105,7 @@ struct Doctor: Sendable {
         let isService = file == ConfigurationFile.systemWide && access("/run/systemd/system", F_OK) == 0
         let start = isService ? "sudo systemctl start edgenode" : "edgenode run"
         var findings = [Finding.warning("node", "no node is running with this data directory", start)]
-        findings += HostingChecks.findings(cluster.configuration)
+        findings += try await added(.stoppedNode, self)
         findings += await machine.addresses()
         if cluster.configuration.isClusterMember { findings += await cluster.seeds(except: []) }
         return findings
@@ -102,9 +118,7 @@ struct Doctor: Sendable {
         if status.notReadyBecause == nil {
             findings.append(.good("node", "version \(status.version) is running as process \(process)"))
         }
-        let sites = (try? await client.call(SiteRoutes.list, nil))?.sites ?? []
-        findings += LegacyClientChecks.findings(
-            ofSites: sites.filter { $0.acceptsLegacyClients == true }.map(\.name))
+        findings += try await added(.clientNodes(client), self)
         // The other upstreams are probed directly.
         for upstream in status.upstreams where !upstream.isHealthy {
             if upstream.isGitServer {
@@ -117,10 +131,7 @@ struct Doctor: Sendable {
                     .warning("parent", upstream.detail, "cached content is still served; see edgenode peers"))
             }
         }
-        findings += HostingChecks.findings(status.hosted)
-        if let fleet = try? await client.fleet() {
-            findings += FleetChecks.findings(fleet, cluster.configuration)
-        }
+        findings += try await added(.runningNode(client, status), self)
         // An older node does not support this call.
         if let damage = try? await client.checkIndex() {
             findings += damage.map { .bad("index", $0, "the index is being repaired; check the disk") }

@@ -1,5 +1,3 @@
-import FleetModel
-import FoundationEssentials
 import Logging
 import NodeCluster
 import NodeConfig
@@ -20,6 +18,7 @@ final class NodeDiagnostics: Sendable {
         let file: String?
         /// Returns nil after the node has stopped.
         let active: PeriodicChecks.Active
+        let added: Doctor.AddedChecks
     }
 
     private let periodic = PeriodicChecks()
@@ -42,41 +41,12 @@ final class NodeDiagnostics: Sendable {
         AdminProtocol.doctor.handler { request, _ in try await self.doctor(offline: request.offline) }
     }
 
-    /// Answers the head office, without secrets.
-    func answer(_ query: DiagnosticQuery) async -> DiagnosticAnswer {
-        guard let source = source.withLock({ $0 }), let active = source.active() else {
-            return DiagnosticAnswer(failure: "the node is stopping")
-        }
-        var answer = DiagnosticAnswer()
-        switch query.verb {
-        case .logs: answer.lines = Self.select(source.log.lines, for: query, now: Date())
-        case .alarms:
-            if let time = query.seenUntil { source.problems.acknowledge(until: time) }
-            answer.lines = source.problems.latest.alarms.map {
-                LogLine(time: Timestamp.text($0.time), level: .error, message: "\($0.problem)")
-            }
-        case .doctor:
-            do { answer.findings = try await doctor(offline: query.offline == true)?.findings } catch {
-                answer.failure = "the checks failed: \(error)"
-            }
-        }
-        var secrets = active.secrets.values(for: active.configuration)
-        if let token = runFile.withLock({ $0?.token }) { secrets.append(token) }
-        return answer.mapTexts(SecretRedactor(secrets: secrets).redact)
-    }
-
-    private static func select(_ lines: [String], for query: DiagnosticQuery, now: Date) -> [LogLine] {
-        let start = query.sinceSeconds.map {
-            Timestamp.text(max(now - Double($0), Date(timeIntervalSince1970: 0)))
-        }
-        let selected = lines.compactMap { LogLine(parsing: $0) }.filter {
-            $0.level.reaches(query.level ?? .debug) && $0.time >= start ?? ""
-        }
-        return selected.suffix(query.lines ?? DiagnosticQuery.defaultLines)
-    }
+    /// Nil until the node has started.
+    var connected: Source? { source.withLock { $0 } }
+    var adminToken: String? { runFile.withLock { $0?.token } }
 
     /// Returns nil unless the node is serving.
-    private func doctor(offline: Bool) async throws -> AdminProtocol.DoctorReply? {
+    func doctor(offline: Bool) async throws -> AdminProtocol.DoctorReply? {
         guard let source = source.withLock({ $0 }), let runFile = runFile.withLock({ $0 }),
             let active = source.active()
         else { return nil }
@@ -86,7 +56,8 @@ final class NodeDiagnostics: Sendable {
             ConfigurationChecks.compare(source.file, with: active.configuration)
         }
         let doctor = Doctor(
-            configuration: active.configuration, saved: saved, file: source.file, running: .success(runFile))
+            configuration: active.configuration, saved: saved, file: source.file, running: .success(runFile),
+            added: source.added)
         let findings = try await checking.locked { try await doctor.findings(after: first, offline: offline) }
         return AdminProtocol.DoctorReply(
             findings: findings, proxies: active.secrets.proxies.map { "\($0.origin)" })

@@ -6,7 +6,6 @@ import Hosting
 import Logging
 import NodeCluster
 import NodeConfig
-import NodeHealth
 import OCIClient
 import PeerExchange
 import Problems
@@ -46,7 +45,7 @@ package protocol ContentHost: AnyObject, Sendable {
     /// The checks that the status lists beside those of the upstreams.
     var checks: [NodeStatus.Check] { get }
     /// Returns the health of the content, and sets its problems.
-    func report() async -> HostedHealthMonitor.Report  // SEAM(status)
+    func report() async -> HostedReport
 }
 
 /// The open store in which a `ContentHost` keeps its content.

@@ -1,6 +1,10 @@
 import ArgumentParser
 import NodeConfig
 import NodeLogging
+import Problems
+import StatusModel
+import StatusReport
+import Support
 import Synchronization
 
 /// A layer above the cache: hosting or the fleet (docs/architecture.md, "Layers").
@@ -18,6 +22,21 @@ package protocol Feature: Sendable {
 
     /// Nil unless the feature can enroll a node at a head office.
     static var headOffice: (any HeadOfficeAccess)? { get }
+
+    /// The type of the field `site` in a node's status.
+    static var siteStatus: (any SiteStatus.Type)? { get }
+
+    /// Returns the feature's metrics with every series present, for the metrics reference.
+    static func exampleMetrics() throws -> [any Metric]
+
+    /// Returns the settings that are valid but have no effect, for `edgenode config check`. Blocks.
+    static func warnings(about configuration: NodeConfiguration) -> [Problem]
+
+    /// Returns what the feature adds to one step of `edgenode doctor`.
+    static func findings(at step: Doctor.Step, of doctor: Doctor) async throws -> [Finding]
+
+    /// Asks a running node for the client nodes that report to its cluster. Returns nil if there are none.
+    static func clientNodes(of client: NodeClient) async -> ClientNodeListing?
 
     /// Opens the content that the feature keeps in the store, for a node or for a command that runs without one.
     static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)?
@@ -42,6 +61,11 @@ extension Feature {
     package static var sections: [any AddedSection.Type] { [] }
     package static var kubernetesCommands: [any ParsableCommand.Type] { [] }
     package static var headOffice: (any HeadOfficeAccess)? { nil }
+    package static var siteStatus: (any SiteStatus.Type)? { nil }
+    package static func exampleMetrics() throws -> [any Metric] { [] }
+    package static func warnings(about configuration: NodeConfiguration) -> [Problem] { [] }
+    package static func findings(at step: Doctor.Step, of doctor: Doctor) async throws -> [Finding] { [] }
+    package static func clientNodes(of client: NodeClient) async -> ClientNodeListing? { nil }
     package static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)? { nil }
     package mutating func adjust(_ configuration: inout NodeConfiguration) {}
     package func revert(afterFailedStart error: any Error) -> Bool { false }
@@ -59,6 +83,13 @@ package enum Features {
     package static func install(_ features: [any Feature.Type]) {
         installed.withLock { $0 = features }
         SectionList.installed = SectionList(features.flatMap { $0.sections })
+        NodeClient.decodeSites(as: features.compactMap { $0.siteStatus }.first)
+    }
+
+    static func findings(at step: Doctor.Step, of doctor: Doctor) async throws -> [Finding] {
+        var findings: [Finding] = []
+        for feature in all { findings += try await feature.findings(at: step, of: doctor) }
+        return findings
     }
 
     /// Returns nil if no feature keeps content in the store.

@@ -121,7 +121,8 @@ package final class Node: Sendable {
             parts.persistent.diagnostics.connect(
                 NodeDiagnostics.Source(
                     log: output.recent, problems: output.problems, file: file,
-                    active: { [weak parts] in parts.map { ($0.configuration, $0.secrets) } }),
+                    active: { [weak parts] in parts.map { ($0.configuration, $0.secrets) } },
+                    added: Features.findings),
                 cluster: cluster, logger: logger)
             let running = RunningNode(components: parts, reloader: reloader)
             let front = try await running.serve(repair: repair, owner: owner)

@@ -38,8 +38,9 @@ package struct NodeRoutes {
     /// Is told how each pull in a tunnel has ended that the node could not serve.
     package var fallbackObserver: @Sendable (Request, Response) -> Void = { _, _ in }
 
-    package var pageSources = PageSources()  // SEAM(status)
-    var fleet: FleetService?  // SEAM(status) SEAM(admin)
+    /// What the status page and the metrics show besides the status.
+    package var pageSources = PageSources()
+    var fleet: FleetService?  // SEAM(admin)
 
     init(of parts: [any NodePart], for serving: ServingComponents) {
         pageSources = PageSources(serving.configuration, serving.persistent)

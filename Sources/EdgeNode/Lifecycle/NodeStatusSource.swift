@@ -3,7 +3,6 @@ import HTTPFront
 import Logging
 import NodeCluster
 import NodeConfig
-import NodeHealth
 import NodeLogging
 import Problems
 import PullThrough
@@ -111,13 +110,13 @@ final class NodeStatusSource: StatusSource {
 
     private func ownStatus() async -> NodeStatus {
         async let survival = cluster?.survival()
-        var status = await details(hosting: await host?.report() ?? HostedHealthMonitor.Report())
+        var status = await details(hosting: await host?.report() ?? HostedReport())
         status.survival = await survival
         return status
     }
 
     func readiness() async -> NodeStatus {
-        await addingProblems(to: details(hosting: HostedHealthMonitor.Report()))
+        await addingProblems(to: details(hosting: HostedReport()))
     }
 
     /// The parts of the status that are cheap to collect, however much is stored.
@@ -149,7 +148,7 @@ final class NodeStatusSource: StatusSource {
         return status
     }
 
-    private func details(hosting: HostedHealthMonitor.Report) async -> NodeStatus {
+    private func details(hosting: HostedReport) async -> NodeStatus {
         var status = await overview()
         let upstreams = upstreams.withLock { $0 }
         status.upstreams = upstreams.states(parentOutages: site?.parentOutages ?? [:], cluster: cluster)

@@ -1,7 +1,6 @@
 import ClientAdmission
 import ClientConfig
 import ContentAdmin
-import FleetModel
 import HTTPFront
 import Identity
 import OperatorAPI
@@ -86,7 +85,6 @@ extension ServingComponents {
         StatusResponders.routes(
             source: status, metrics: persistent.metrics, access: clients.accessControls.access,
             history: persistent.history, cached: persistent.cached, node: persistent.shortKey,
-            fleet: { [service = added.fleet] in service?.status ?? FleetStatus() },  // SEAM(status)
             pages: added.pageSources)
     }
 }

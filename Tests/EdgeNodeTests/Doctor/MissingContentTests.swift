@@ -4,7 +4,7 @@ import Problems
 import StatusReport
 import Testing
 
-@testable import NodeHealth
+@testable import EdgeNode
 @testable import Replication
 
 @Suite("Missing hosted content")

@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPages
 import Logging
 import ProblemTestSupport
 import Problems
@@ -19,7 +20,8 @@ struct StatusProblemsTests {
         var status = NodeStatus(version: "1", uptimeSeconds: 1)
         status.keep = .init(inUse: 1, stored: 0, problems: [])
         status.checks = [.init(name: "bucket", summary: "available")]
-        status.setProblems(from: registry.latest, siteName: "oslo")
+        status.setProblems(from: registry.latest)
+        status.setSiteProblems(from: registry.latest, siteName: "oslo")
         return status
     }
 
@@ -32,7 +34,7 @@ struct StatusProblemsTests {
         for source in [ProblemSource.keep, .check("bucket"), .site("test")] {
             problems.set([warning, error], for: source)
         }
-        #expect(status.site?.name == "oslo" && status.site?.problems == ["\(error)"])
+        #expect(status.siteProgress?.name == "oslo" && status.siteProgress?.problems == ["\(error)"])
         #expect(status.keep?.problem == "\(error)" && status.keep?.problems == ["\(error)"])
         #expect(status.checks?[0].problem == "\(error)")
         #expect(status.notReadyBecause == nil && status.aloneBecause == nil && status.alarms.isEmpty)

@@ -1,5 +1,6 @@
 import EdgeNode
 import FleetConfig
+import FleetPages
 import Foundation
 import NodeCluster
 import StatusReport
@@ -63,6 +64,7 @@ struct SurfaceTests {
         let (decoder, encoder) = (JSONDecoder(), JSONEncoder())
         try same(ClusterSummary.self, "peers", of: release, decoder, encoder)
         decoder.keyDecodingStrategy = .convertFromSnakeCase
+        decoder.userInfo = SiteSection.userInfo(decoding: NodeStatus.Site.self)
         encoder.keyEncodingStrategy = .convertToSnakeCase
         try same(NodeStatusReport.self, "status", of: release, decoder, encoder)
     }

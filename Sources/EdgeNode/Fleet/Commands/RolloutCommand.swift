@@ -1,8 +1,11 @@
 import ArgumentParser
 import FleetHeadOffice
+import FleetPages  // keep
 import NodeConfig
+import Prefetch
 import StatusReport
 import Support
+import Warming
 
 struct RolloutCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -65,10 +68,9 @@ struct RolloutCommand: AsyncParsableCommand {
             let rollouts = try await client.fleet().rollouts
             if options.json { return try Terminal.show(json: ["rollouts": rollouts]) }
             guard rollouts.isEmpty else { return FleetText.rollouts(rollouts).forEach(Terminal.show) }
-            for (name, own) in (try await client.status().report.node.site?.rollouts ?? [:]).sorted(by: {
-                $0.key < $1.key
-            }) {
-                Terminal.show(StatusTable.rollout(name, own))
+            let own = try await client.status().report.node.siteProgress?.rollouts ?? [:]
+            for (name, progress) in own.sorted(by: { $0.key < $1.key }) {
+                Terminal.show(progress.line(of: name, time: WarmProgress.time))
             }
         }
     }

@@ -1,9 +1,12 @@
 import ArgumentParser
 import FleetModel
+import FleetPages  // keep
 import FleetSite
 import NodeConfig
+import Prefetch
 import StatusReport
 import Support
+import Warming
 
 struct RolloutWaitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -124,7 +127,9 @@ enum RolloutView {
             self = .sites(status)
             return
         }
-        guard let site = try await client.status().report.node.site, let progress = site.rollouts[name] else {
+        guard let site = try await client.status().report.node.siteProgress,
+            let progress = site.rollouts[name]
+        else {
             return nil
         }
         self = .own(name: name, site: site.name, progress)
@@ -147,7 +152,7 @@ enum RolloutView {
     fileprivate var headline: String {
         switch self {
         case .sites(let status): FleetText.headline(status)
-        case .own(let name, _, let progress): StatusTable.rollout(name, progress)
+        case .own(let name, _, let progress): progress.line(of: name, time: WarmProgress.time)
         }
     }
 

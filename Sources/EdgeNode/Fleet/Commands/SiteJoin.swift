@@ -62,7 +62,7 @@ struct SiteJoin {
         let isNew = outcome.change == .joined
         let after = try ConfigurationFile.load(file).parsed.configuration
         try after.installSiteFiles(extendingAuthority: isNew)
-        for finding in SiteChecks(after).local {
+        for finding in SiteChecks(after).local + EnrollmentChecks(after).local {
             Terminal.printError(
                 "warning: " + [finding.text, finding.remedy].compactMap(\.self).joined(separator: "; "))
         }

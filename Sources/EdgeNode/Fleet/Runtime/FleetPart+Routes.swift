@@ -1,6 +1,7 @@
 import ClientConfig
 import FleetHeadOffice
 import FleetModel
+import FleetPages
 import FleetSite
 import HTTPFront
 import HeadOfficeSetup
@@ -37,12 +38,19 @@ extension FleetPart {
         routes.removalObserver = parts.removals
         routes.fallbackObserver = PullObserver.observingFallbacks(
             for: parts.clients, ignoring: BuiltInImage.repository)
-        routes.pageSources.rolloutHistory = { [service] in service.history(of: $0) }
-        routes.pageSources.machines = { [service] in service.machines(ofSite: $0) }
-        routes.pageSources.clientNodes = { [service] in
+        routes.pageSources.additions = statusAdditions
+        routes.fleet = service
+    }
+
+    private var statusAdditions: FleetAdditions {
+        var additions = FleetAdditions()
+        additions.fleet = { [service] in service.status }
+        additions.rolloutHistory = { [service] in service.history(of: $0) }
+        additions.machines = { [service] in service.machines(ofSite: $0) }
+        additions.clientNodes = { [service] in
             await service.clientNodesOfCluster(includesOtherZones: false)
         }
-        routes.fleet = service
+        return additions
     }
 
     private func operatorCalls(_ joining: JoinServices) -> [OperatorHandler] {

@@ -1,4 +1,5 @@
 import FleetHeadOffice
+import FleetPages  // keep
 import FleetSite
 import FleetSiteJoin
 import HeadOfficeChart
@@ -112,9 +113,10 @@ final class FleetPart: NodePart {
         let failedPulls = parts.clients.failedPulls
         let recovery = service.recoveryNotice
         guard !rollouts.isEmpty || failedPulls?.isEmpty == false || recovery != nil else { return }
-        status.site = NodeStatus.Site(name: service.site.name, rollouts: rollouts, problems: [])
-        status.site?.failedPulls = failedPulls
-        status.site?.recovery = recovery
+        var site = NodeStatus.Site(name: service.site.name, rollouts: rollouts, problems: [])
+        site.failedPulls = failedPulls
+        site.recovery = recovery
+        status.siteProgress = site
     }
 }
 

@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPages  // keep
 import StatusReport
 
 extension NodeReport.Health {
@@ -17,7 +18,7 @@ extension NodeReport.Health {
         health.linkBytes = report.traffic.linkBytes.map(Int64.init)
         health.uptimeSeconds = node.uptimeSeconds
         health.deltaSavedBytes = report.traffic.layers.map { Int64($0.layerBytes - $0.deltaBytes) }
-        health.failedPulls = node.site?.failedPulls
+        health.failedPulls = node.siteProgress?.failedPulls
         return health
     }
 }

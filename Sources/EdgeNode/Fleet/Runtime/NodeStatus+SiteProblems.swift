@@ -1,3 +1,4 @@
+import FleetPages  // keep
 import Problems
 import StatusReport
 
@@ -5,8 +6,8 @@ extension NodeStatus {
     /// - Parameter siteName: the name for `site`, if only problems make it appear.
     mutating func setSiteProblems(from snapshot: ProblemRegistry.Snapshot, siteName: String) {
         let ofSite = snapshot.siteProblems.errors.map(\.description)
-        if site == nil, !ofSite.isEmpty { site = Site(name: siteName, rollouts: [:], problems: []) }
-        site?.problems = ofSite
+        if site == nil, !ofSite.isEmpty { siteProgress = Site(name: siteName, rollouts: [:], problems: []) }
+        siteProgress?.problems = ofSite
     }
 }
 

@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPages  // keep
 import FoundationEssentials
 import Glibc
 import NodeConfig

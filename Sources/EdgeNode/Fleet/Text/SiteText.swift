@@ -1,5 +1,6 @@
 import FleetHeadOffice
 import FleetModel
+import FleetPages  // keep
 import StatusUI
 import Support
 

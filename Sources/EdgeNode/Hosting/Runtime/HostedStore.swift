@@ -5,7 +5,6 @@ import Hosting
 import HostingConfig  // keep
 import Logging
 import NodeEnvironment
-import NodeHealth
 import OCIClient
 import PeerExchange
 import Problems
@@ -100,5 +99,5 @@ package final class HostedStore: ContentHost {
 
     package var checks: [NodeStatus.Check] { content.bucket?.checks ?? [] }
 
-    package func report() async -> HostedHealthMonitor.Report { await health.report() }
+    package func report() async -> HostedReport { await health.report() }
 }

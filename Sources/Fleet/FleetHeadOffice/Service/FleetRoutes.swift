@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPages
 import FleetSite
 import HTTPFront
 import OperatorAPI

@@ -1,5 +1,6 @@
 import Access
 import FleetModel
+import FleetPages
 import FleetSite
 import HTTPFront
 import OperatorAPI

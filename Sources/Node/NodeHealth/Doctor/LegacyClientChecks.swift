@@ -1,4 +1,3 @@
-import FleetModel
 import Gossip
 import NodeCluster
 import NodeConfig
@@ -31,16 +30,7 @@ package enum LegacyClientChecks {
         ]
     }
 
-    /// - Parameter names: the head office's sites that accept them.
-    package static func findings(ofSites names: [String]) -> [Finding] {
-        guard !names.isEmpty else { return [] }
-        let sites = names.sorted().abbreviatedList(limit: 5)
-        return [
-            warning(for: "a removed node of \(sites)", run: "here: sudo edgenode site secure-clients '*'")
-        ]
-    }
-
-    private static func warning(for party: String, run command: String) -> Finding {
+    package static func warning(for party: String, run command: String) -> Finding {
         .warning(
             "client nodes",
             "the client credentials of release 0.6.0 are still accepted, so \(party) can admit and serve client nodes",

@@ -5,7 +5,7 @@ import Problems
 
 extension NodeStatus {
     /// Replaces a message that the caller may not read.
-    static let hiddenMessage = "details are available to operators and in the node's log"
+    package static let hiddenMessage = "details are available to operators and in the node's log"
     /// Replaces the name of a transfer that the caller may not pull.
     static let hiddenName = HostedStatus.hiddenName
 
@@ -35,14 +35,7 @@ extension NodeStatus {
         view.offline = offline
         view.siteTraffic = siteTraffic
         view.warming = warming?.map(\.publicView)
-        view.site = site.map { site in
-            Site(
-                name: site.name,
-                rollouts: site.rollouts.mapValues { $0.hidingFailure(behind: Self.hiddenMessage) },
-                problems: site.problems.map { _ in "a problem with rollouts: \(Self.hiddenMessage)" })
-        }
-        view.site?.recovery = site?.recovery.map { _ in "recovery: \(Self.hiddenMessage)" }
-        view.site?.failedPulls = site?.failedPulls?.map { $0.hiding(behind: Self.hiddenMessage) }
+        if let content = site?.content { view.site = SiteSection(content.publicView) }
         view.keep = keep.map {
             Keep(
                 inUse: $0.inUse, stored: $0.stored, problems: $0.problem == nil ? [] : [Self.hiddenMessage],

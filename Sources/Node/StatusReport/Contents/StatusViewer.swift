@@ -1,5 +1,4 @@
 import Access
-import FleetModel
 import GoModule
 import HTTPFront
 import OCI
@@ -12,7 +11,7 @@ package struct StatusViewer: Sendable {
     package let seesMessages: Bool
 
     /// Whether the caller may pull everything, and therefore see any name.
-    private var seesAllNames = false
+    package private(set) var seesAllNames = false
     private let access: AccessRules
     private let request: Request
 
@@ -90,29 +89,5 @@ package struct StatusViewer: Sendable {
     private static func resource(of name: String) -> AccessResource? {
         guard name.hasPrefix("go/") else { return RepositoryKey(name)?.value.map { .repository($0) } }
         return (try? ModulePath(String(owner(of: name).dropFirst(3)))).map { .module($0) }
-    }
-}
-
-extension StatusViewer {
-    /// Whether the caller may see the content and the history of rollouts.
-    package var seesRolloutContent: Bool { seesAllNames || admission.role?.includes(.deployer) == true }
-
-    package func view(of list: MachineList) -> MachineList {
-        let view = seesMessages ? list : list.hidingMessages(behind: NodeStatus.hiddenMessage)
-        return seesRolloutContent ? view : view.hidingTags
-    }
-
-    /// Returns the fleet's status as the caller may see it.
-    package func view(of fleet: FleetStatus) -> FleetStatus {
-        var view = seesMessages ? fleet : fleet.hidingMessages(behind: NodeStatus.hiddenMessage)
-        if seesRolloutContent {
-            // A deployer must learn why its rollout has failed.
-            view.rollouts = fleet.rollouts
-            for index in view.sites.indices { view.sites[index].rollouts = fleet.sites[index].rollouts }
-        } else {
-            view.rollouts = view.rollouts.map(\.hidingContent)
-            view.recovery?.hide(behind: NodeStatus.hiddenMessage) { $0 == .rollout }
-        }
-        return view
     }
 }

@@ -1,4 +1,3 @@
-import FleetModel
 import Gossip
 import Problems
 import Support
@@ -9,7 +8,8 @@ extension Metrics {
     ///
     /// A label whose values are not a fixed set has the value `*`. `make docs` fails if the sources name a metric that
     /// is absent here.
-    package static func example() throws -> Metrics {
+    /// - Parameter added: the examples of higher layers.
+    package static func example(adding added: [any Metric]) throws -> Metrics {
         let metrics = Metrics()
         var status = NodeStatus(version: "*", uptimeSeconds: 0)
         status.certificates = [.init(name: "*", expires: 0)]
@@ -25,9 +25,8 @@ extension Metrics {
 
         let list = #"{"name": "*", "endedSecondsAgo": 0, "failedFiles": 0}"#
         metrics.warming.update([try JSONCoding.decode(NodeStatus.Warming.self, from: list.utf8)])
-        metrics.fleet.update(
-            try JSONCoding.decode(FleetStatus.self, from: exampleFleet.utf8),
-            keep: .init(inUse: 0, stored: 0, problems: []))
+        metrics.added.update(added)
+        metrics.keep.update(.init(inUse: 0, stored: 0, problems: []))
         metrics.webhooks.set {
             [.init(name: "*", queued: 0, delivered: 0, failures: 0, dropped: 0, failingSeconds: 0)]
         }
@@ -44,31 +43,4 @@ extension Metrics {
         metrics.survival.update(survival)
         return metrics
     }
-
-    private static let exampleFleet = """
-        {
-          "sites": [{
-            "name": "*", "labels": [], "state": "ok", "lastSeenSeconds": 0, "enrolled": true,
-            "clientNodes": {"on": 0, "off": 0, "unknown": 0, "withProblems": []},
-            "rollouts": {
-              "*": {"state": "complete", "bytes": 0, "wholeLayers": [{"reason": "*", "layers": 1, "lasting": true}]}
-            },
-            "nodes": [{
-              "key": "", "name": "", "state": "ok", "clockSkewSeconds": 0, "cloned": false,
-              "observedProblems": [
-                {"code": "*", "severity": "event", "subject": "", "facts": {}, "text": "", "remedy": ""},
-                {"code": "*", "severity": "warning", "subject": "", "facts": {}, "text": "", "remedy": ""},
-                {"code": "*", "severity": "error", "subject": "", "facts": {}, "text": "", "remedy": ""},
-                {"code": "*", "severity": "critical", "subject": "", "facts": {}, "text": "", "remedy": ""},
-                {"code": "*", "severity": "fatal", "subject": "", "facts": {}, "text": "", "remedy": ""}
-              ],
-              "health": {"version": "", "alarms": 0, "storeBytes": 0, "storeLimit": 0, "wanBytes": 0, "linkBytes": 0}
-            }]
-          }],
-          "rollouts": [{
-            "name": "*", "revision": 1, "created": 0, "delivery": {"targets": [], "canaries": []},
-            "promoted": false, "modules": 0, "sites": 1, "states": {}, "wanBytes": 0, "plainBytes": 0
-          }]
-        }
-        """
 }

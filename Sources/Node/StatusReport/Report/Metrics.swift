@@ -34,7 +34,8 @@ public final class Metrics: MetricGroup {
     package let toOtherZones = OtherZoneBytes()
 
     public let warming = WarmingMetricsFamily()
-    public let fleet = FleetMetricsFamily()
+    package let added = AddedMetrics()
+    package let keep = KeepMetricsFamily()
     public let webhooks = WebhookMetricsFamily()
 
     public let hosted = HostedMetricsFamily()

@@ -42,11 +42,7 @@ extension NodeStatus {
         }
         let ofKeep = keep?.problems ?? [keep?.problem].compactMap(\.self)
         errors += ofKeep.map { "keep: \($0)" }
-        errors += site?.problems ?? []
-        let rollouts = (site?.rollouts ?? [:]).sorted { $0.key < $1.key }
-        for (name, progress) in rollouts where progress.state == .failed {
-            errors.append("rollout \(name) failed: \(progress.detail ?? "see the log")")
-        }
+        errors += site?.content?.errorsOfOlderNode ?? []
         errors += (checks ?? []).compactMap(\.problem)
 
         var problems = [notReadyBecause].compactMap(\.self).map { ListedProblem(.fatal, text: $0) }

@@ -41,7 +41,7 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     /// The lists that are prefetched on a schedule, or nil if there are none.
     public var warming: [Warming]?
     /// The rollouts that target this node's site, or nil if there are none.
-    package var site: Site?
+    package var site: SiteSection?
     /// Nil without a `[keep]` section.
     package var keep: Keep?
     package var checks: [Check]?
@@ -322,6 +322,15 @@ public struct NodeStatusReport: Sendable, Codable, Equatable {
     package init(node: NodeStatus, metrics: Metrics) {
         self.node = node
         traffic = Traffic(metrics)
+    }
+
+    /// Decodes what `json` returns.
+    /// - Parameter site: the type of that field's content, which is otherwise skipped.
+    package init(json: some Sequence<UInt8>, site: (any SiteStatus.Type)?) throws {
+        let decoder = JSONDecoder()
+        decoder.keyDecodingStrategy = .convertFromSnakeCase
+        decoder.userInfo = SiteSection.userInfo(decoding: site)
+        self = try decoder.decode(Self.self, from: Data(json))
     }
 
     /// Encodes the report as JSON with sorted keys, so that two reports are easy to compare.

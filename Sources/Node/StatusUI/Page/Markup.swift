@@ -19,20 +19,20 @@ package enum Markup {
         return escaped
     }
 
-    static func link(_ target: String, _ text: String) -> String {
+    package static func link(_ target: String, _ text: String) -> String {
         "<a href=\"\(escaped(target))\">\(escaped(text))</a>"
     }
 
-    static func code(_ text: String) -> String { "<code>\(escaped(text))</code>" }
+    package static func code(_ text: String) -> String { "<code>\(escaped(text))</code>" }
 
     /// Formats seconds since 1970 to the minute.
-    static func time(_ seconds: Int64) -> String {
+    package static func time(_ seconds: Int64) -> String {
         let text = Date(timeIntervalSince1970: Double(seconds)).ISO8601Format()
         return "\(text.prefix(10)) \(text.dropFirst(11).prefix(5)) UTC"
     }
 
     /// - Parameter lines: HTML, which is not escaped.
-    static func banner(_ tone: Table.Tone, _ headline: String, lines: [String] = []) -> String {
+    package static func banner(_ tone: Table.Tone, _ headline: String, lines: [String] = []) -> String {
         "<div class=\"banner \(tone.rawValue)\"><p class=\"state\">\(escaped(headline))</p>"
             + lines.map { "<p>\($0)</p>" }.joined() + "</div>"
     }

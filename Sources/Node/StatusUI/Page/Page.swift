@@ -3,7 +3,7 @@ import HTTPFront
 import StatusReport
 
 /// A self-contained HTML document with the navigation that all pages share.
-struct Page {
+package struct Page {
     /// The style sheet without its indentation and its comments, each of which is a line of its own.
     private static let style = String(cString: edgenode_page_style()).split(separator: "\n")
         .map { $0.drop { $0 == " " } }.filter { !$0.hasPrefix("/*") }.joined()
@@ -13,7 +13,7 @@ struct Page {
     private let body: String
 
     /// - Parameter refresh: whether browsers reload the page every 30 seconds.
-    init(title: String, refresh: Bool, _ body: String) {
+    package init(title: String, refresh: Bool, _ body: String) {
         self.title = title
         self.refresh = refresh
         self.body = body

@@ -1,12 +1,8 @@
-import FleetModel
 import StatusReport
 
 /// The facts that the pages get from components in higher layers.
 package struct PageSources: Sendable {
-    package var rolloutHistory: @Sendable (_ name: String) async -> RolloutHistory? = { _ in nil }
-    package var machines: @Sendable (_ site: String) -> MachineList? = { _ in nil }
-    /// The client nodes of the members in this node's zone.
-    package var clientNodes: @Sendable () async -> MachineList = { MachineList() }
+    package var additions: (any StatusAdditions)?
     /// The site's images and modules, as the status has just counted them.
     package var siteContents: @Sendable () -> [OfflineItem] = { [] }
     /// The fingerprint of the node's TLS key, if its certificate is from the built-in CA.

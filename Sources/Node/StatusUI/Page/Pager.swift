@@ -1,5 +1,5 @@
 /// The part of a long list that a page shows, and the links to the other parts.
-struct Pager {
+package struct Pager {
     private let id: String
     private let count: Int
     private let size: Int
@@ -10,7 +10,7 @@ struct Pager {
 
     /// A page beyond the end shows the last one, because a list can shrink between two requests.
     /// - Parameter id: the ID of the list's element.
-    init(id: String, count: Int, size: Int, _ order: Table.Order) {
+    package init(id: String, count: Int, size: Int, _ order: Table.Order) {
         self.id = id
         self.count = count
         self.size = size
@@ -20,10 +20,10 @@ struct Pager {
         number = min(max(1, requested ?? 1), last)
     }
 
-    var range: Range<Int> { (number - 1) * size..<min(count, number * size) }
+    package var range: Range<Int> { (number - 1) * size..<min(count, number * size) }
 
     /// The links keep the viewer's filter and order. Empty if the list fits on one page.
-    var links: String {
+    package var links: String {
         guard last > 1 else { return "" }
         let targets = [("First", 1), ("Previous", number - 1), ("Next", number + 1), ("Last", last)]
         let sort = order.sort.isEmpty ? "" : Table.query("sort", order.sort) + "&"

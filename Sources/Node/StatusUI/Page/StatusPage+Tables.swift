@@ -42,14 +42,6 @@ extension StatusPage {
         return Table.peers(unreachableFirst, in: .page).html(extras.order)
     }
 
-    var clientNodes: String {
-        let list = extras.clientNodes
-        guard !list.machines.isEmpty else { return "" }
-        let notes = list.problemLines + [list.incompleteNotice].compactMap(\.self)
-        return Table.machines(list, in: .page).html(extras.order)
-            + notes.map { "<p>\(Markup.escaped($0))</p>" }.joined()
-    }
-
     /// The tables of the most recently used and the largest content.
     var contents: String {
         guard let cached = extras.cached, cached.count > 0 else { return "" }

@@ -1,4 +1,3 @@
-import FleetModel
 import StatusReport
 import Support
 
@@ -14,10 +13,9 @@ struct StatusPage {
         var address: String?
         /// The fingerprint with which curl verifies a node that uses the built-in CA.
         var keyPin: String?
-        var fleet = FleetStatus()
+        var added = AddedSections()
         var order = Table.Order()
         var cluster: ClusterMap?
-        var clientNodes = MachineList()
         /// The first images and modules in use that are not safe, as far as the viewer may see them.
         var atRisk: [OfflineItem] = []
     }
@@ -30,16 +28,14 @@ struct StatusPage {
         self.extras = extras
     }
 
-    private var fleet: FleetPage {
-        FleetPage(fleet: extras.fleet, order: extras.order, sentToPeers: report.node.bytesSentToPeers)
-    }
+    private var added: AddedSections { extras.added }
 
     var page: Page {
         let node = report.node
         let state = self.state
         // The fleet's state is the headline. The node's own follows it only if something is wrong.
-        let isOwnAbove = extras.fleet.sites.isEmpty || !state.isWell
-        let subject = extras.fleet.sites.isEmpty || state.isWell ? "" : "This node: "
+        let isOwnAbove = added.banner.isEmpty || !state.isWell
+        let subject = added.banner.isEmpty || state.isWell ? "" : "This node: "
         let own = Markup.banner(
             state.isWell ? .good : .bad, subject + state.headline, lines: state.problems.map(Markup.escaped))
         return Page(
@@ -47,17 +43,16 @@ struct StatusPage {
             """
             <h1>\(Markup.escaped(node.name ?? "edgenode")) \
             <small>edgenode \(Markup.escaped(node.version)), up \(Markup.duration(node.uptimeSeconds))</small></h1>
-            \(fleet.banner)\(isOwnAbove ? own : "")
+            \(added.banner)\(isOwnAbove ? own : "")
             \(alarms)
-            \(fleet.section)\(isOwnAbove ? "" : own)\
-            \(Markup.section("Rollouts", Table.rollouts(atSite: node.site?.rollouts ?? [:], summaries: [], in: .page).html(extras.order)))\
-            \(SitePage.failedPulls(node.site?.failedPulls ?? []))\
+            \(added.overview)\(isOwnAbove ? "" : own)\
+            \(added.activity)\
             \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
             \(Markup.section("Services", checks))\
             \(Markup.section("Offline", offline))\
             \(Markup.section("Cluster", extras.cluster.map { ClusterDrawing(map: $0).html } ?? ""))\
             \(Markup.section("Nodes", peers))\
-            \(Markup.section("Client nodes", clientNodes))\
+            \(Markup.section("Client nodes", added.clientNodes))\
             <div class="cards">\(siteTraffic)\(traffic)\(store)</div>
             \(Markup.section("Hosted content", hosted))\
             \(Markup.section("Active downloads", Table.downloads(node.inFlight, in: .page).html))\
@@ -84,7 +79,7 @@ struct StatusPage {
 
     private var siteTraffic: String {
         // A head office shows the saving of its fleet instead.
-        guard let site = report.node.siteTraffic, !fleet.showsSavings else { return "" }
+        guard let site = report.node.siteTraffic, !added.showsSavings else { return "" }
         return """
             <article><h2>Whole site</h2><p>Saved: \(Markup.escaped(site.summary(size: Markup.bytes))).</p>
             <p class="soft">Each node counts since its startup. The other figures are this node's.</p></article>
@@ -114,7 +109,7 @@ struct StatusPage {
             report.traffic.bytesToOtherZones == nil ? "" : ". Content sent to other zones counts as served."
         // A head office serves its sites over their links, so its own saving would contradict the fleet's.
         let figure =
-            fleet.showsSavings
+            added.showsSavings
             ? "\(size(all.served)) <small>served</small>"
             : "\(Markup.bytes(all.saved)) <small>of \(report.node.linkName) traffic saved</small>"
         return """

@@ -1,5 +1,4 @@
 import Access
-import FleetModel
 import HTTPFront
 import StatusReport
 import Upstream
@@ -17,20 +16,21 @@ public enum StatusResponders {
     package static func routes(
         source: any StatusSource, metrics: Metrics, access: AccessRules = .open,
         history: TrafficHistory? = nil, cached: ContentOverviewCache? = nil, node: String? = nil,
-        fleet: @escaping @Sendable () -> FleetStatus = { FleetStatus() }, pages: PageSources = PageSources()
+        pages: PageSources = PageSources()
     ) -> [Router.Route] {
         [
             Router.Route(
                 .exact("/"), about: "status page",
                 StatusPageResponder(
                     source: source, metrics: metrics, access: access, history: history, cached: cached,
-                    fleet: fleet, sources: pages)),
+                    sources: pages)),
             Router.Route(
                 .exact("/api/v1/status"), about: "status as JSON",
                 StatusAPIResponder(source: source, metrics: metrics, access: access)),
             Router.Route(
                 .exact("/metrics"), about: "metrics for Prometheus",
-                MetricsResponder(source: source, metrics: metrics, access: access, fleet: fleet)),
+                MetricsResponder(source: source, metrics: metrics, access: access, additions: pages.additions)
+            ),
             Router.Route(
                 .exact("/healthz"), about: "200 while the process is alive", HealthResponder(node: node)),
             Router.Route(
@@ -104,13 +104,13 @@ struct MetricsResponder: Responder {
     let source: any StatusSource
     let metrics: Metrics
     let access: AccessRules
-    let fleet: @Sendable () -> FleetStatus
+    let additions: (any StatusAdditions)?
 
     func respond(to request: Request) -> Answer {
         StatusResponders.answer(request, access) { _ in
             let status = await source.status().publicView
             metrics.update(status)
-            metrics.fleet.update(fleet(), keep: status.keep)
+            metrics.added.update(additions?.metrics ?? [])
             return Response(
                 status: .ok,
                 headers: [
@@ -160,6 +160,7 @@ extension Metrics {
         ready.set(status.notReadyBecause == nil ? 1 : 0)
         alone.set(status.aloneBecause == nil ? 0 : 1)
         warming.update(status.warming ?? [])
+        keep.update(status.keep)
         hosted.update(status.hosted)
         survival.update(status.survival)
         evictions.advance(to: status.store.evictedObjects)

@@ -1,36 +1,37 @@
 import HTTPFront
 
 extension Table.Form {
-    static let page = Table.Form(.page, size: Markup.bytes, duration: Markup.duration, time: Markup.time)
+    package static let page = Table.Form(
+        .page, size: Markup.bytes, duration: Markup.duration, time: Markup.time)
 }
 
 /// Renders tables for pages. The server sorts a table by the column that the viewer clicks.
 extension Table {
     /// The page that shows the tables, and the viewer's choice of an order and of a part.
-    struct Order: Sendable {
+    package struct Order: Sendable {
         /// The page's query, without `sort` and `page`.
         var query = ""
         /// The ID of a table, a dot and a column's number, followed by `r` for the reverse order.
         var sort = ""
         /// The ID of a table or list, a dot and the number of the page that it shows.
-        var page = ""
+        package var page = ""
         var path = "/"
 
         func link(_ fields: String) -> String { "\(path)?\(query)\(query.isEmpty ? "" : "&")\(fields)" }
     }
 
     /// The number of rows on a page that mainly lists sites.
-    static let pageSize = 50
+    package static let pageSize = 50
 
     /// The whole table, which the viewer cannot sort. Empty if there are no rows.
-    var html: String {
+    package var html: String {
         guard !isEmpty else { return "" }
         let head = headings.map { "<th>\(Markup.escaped($0))</th>" }
         return "<div class=\"wide\" tabindex=\"0\"><table>\(content(head: head, rows[...]))</table></div>"
     }
 
     /// Returns the part of the table that the viewer has chosen, or an empty string if there are no rows.
-    func html(_ order: Order, pageSize: Int = .max) -> String {
+    package func html(_ order: Order, pageSize: Int = .max) -> String {
         guard !isEmpty else { return "" }
         let pager = Pager(id: id, count: rows.count, size: pageSize, order)
         var rows = rows
@@ -75,7 +76,7 @@ extension Table.Cell {
 }
 
 extension Table.Order {
-    init(_ fields: QueryFields, query: String = "", path: String = "/") {
+    package init(_ fields: QueryFields, query: String = "", path: String = "/") {
         self.init(
             query: query, sort: fields.values("sort").last ?? "", page: fields.values("page").last ?? "",
             path: path)

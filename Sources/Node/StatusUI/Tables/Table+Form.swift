@@ -3,13 +3,13 @@ extension Table {
     package struct Form: Sendable {
         package enum Kind: Sendable { case text, page }
 
-        let kind: Kind
+        package let kind: Kind
         /// Formats a number of bytes.
-        let size: @Sendable (Int64) -> String
+        package let size: @Sendable (Int64) -> String
         /// Formats a number of seconds.
-        let duration: @Sendable (Int) -> String
+        package let duration: @Sendable (Int) -> String
         /// Formats seconds since 1970.
-        let time: @Sendable (Int64) -> String
+        package let time: @Sendable (Int64) -> String
 
         package init(
             _ kind: Kind, size: @escaping @Sendable (Int64) -> String,
@@ -24,18 +24,18 @@ extension Table {
 }
 
 extension Table.Cell {
-    init(count: Int) { self.init("\(count)", number: Int64(count)) }
+    package init(count: Int) { self.init("\(count)", number: Int64(count)) }
 
-    init(bytes: Int64?, in form: Table.Form) {
+    package init(bytes: Int64?, in form: Table.Form) {
         self.init(bytes.map(form.size) ?? "unknown", number: bytes ?? -1)
     }
 
-    init(bytes used: Int64?, of limit: Int64?, in form: Table.Form) {
+    package init(bytes used: Int64?, of limit: Int64?, in form: Table.Form) {
         let ofLimit = limit.map { " of \(form.size($0))" } ?? ""
         self.init((used.map(form.size) ?? "unknown") + ofLimit, number: used ?? -1)
     }
 
-    init(age seconds: Int?, in form: Table.Form) {
+    package init(age seconds: Int?, in form: Table.Form) {
         self.init(
             seconds.map { "\(form.duration($0)) ago" } ?? "never", number: seconds.map(Int64.init) ?? .max)
     }

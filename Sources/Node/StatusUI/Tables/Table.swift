@@ -6,13 +6,13 @@ package struct Table {
     package enum Tone: String { case good, busy, warn, bad, soft }
 
     package struct Cell {
-        let text: String
+        package let text: String
         let link: String?
         let tone: Tone?
         /// The value to sort by, instead of the text.
         let number: Int64?
         /// Further facts, which a page shows in smaller print.
-        var notes: [String] = []
+        package var notes: [String] = []
 
         package init(_ text: String, link: String? = nil, tone: Tone? = nil, number: Int64? = nil) {
             self.text = text
@@ -32,7 +32,9 @@ package struct Table {
         let cell: (Row) -> Cell
 
         /// - Parameter text: the heading in a command's output, if it is not `heading` in capitals.
-        init(_ heading: String, text: String? = nil, only: Form.Kind? = nil, cell: @escaping (Row) -> Cell) {
+        package init(
+            _ heading: String, text: String? = nil, only: Form.Kind? = nil, cell: @escaping (Row) -> Cell
+        ) {
             self.heading = heading
             self.textHeading = text ?? heading.uppercased()
             self.only = only
@@ -63,9 +65,9 @@ package struct Table {
     package var isEmpty: Bool { rows.isEmpty }
 
     /// Returns the link to the page that a query field selects.
-    static func link(_ key: String, _ value: String) -> String { "/?\(query(key, value))" }
+    package static func link(_ key: String, _ value: String) -> String { "/?\(query(key, value))" }
 
-    static func query(_ key: String, _ value: String) -> String {
+    package static func query(_ key: String, _ value: String) -> String {
         let escaped = value.utf8.map { byte in
             let isSafe = ASCII.isAlphanumeric(byte) || "./-_".utf8.contains(byte)
             return isSafe ? String(UnicodeScalar(byte)) : "%" + Hex.encode([byte])

@@ -1,5 +1,4 @@
 import Gossip
-import HostedLog
 import Logging
 import NodeCluster
 import NodeConfig
@@ -12,23 +11,12 @@ import Synchronization
 /// Computes the health of hosted content for the status and the metrics, and sets its problems
 /// (docs/hosting.md).
 package final class HostedHealthMonitor: Sendable {
-    /// The parts of the node's status that concern hosted content.
-    package struct Report: Sendable {
-        /// Nil if the node hosts nothing.
-        package var hosted: HostedStatus?
-        package var registries: [String: NodeStatus.Registry.HostingStatus] = [:]
-        package var modules: NodeStatus.Modules?
-
-        package init(
-            hosted: HostedStatus? = nil, registries: [String: NodeStatus.Registry.HostingStatus] = [:],
-            modules: NodeStatus.Modules? = nil
-        ) {
-            (self.hosted, self.registries, self.modules) = (hosted, registries, modules)
-        }
+    private struct Report: Sendable {
+        var status = HostedReport()
         /// The missing and the unavailable content, without a limit.
-        fileprivate var unreadable: [HostedHealth.Problem] = []
+        var unreadable: [HostedHealth.Problem] = []
         /// The time that the computation took.
-        fileprivate var cost = Duration.zero
+        var cost = Duration.zero
     }
 
     /// Counting replicas blocks for long if many are missing.
@@ -66,7 +54,7 @@ package final class HostedHealthMonitor: Sendable {
     }
 
     /// Returns the current report, and sets its problems. One that was expensive to compute is reused for up to 30 seconds.
-    package func report() async -> Report { await report(isPeriodic: false) }
+    package func report() async -> HostedReport { await report(isPeriodic: false).status }
 
     /// Keeps the problems current and raises the alarms about missing content, until the task is cancelled.
     package func run() async {
@@ -89,11 +77,11 @@ package final class HostedHealthMonitor: Sendable {
     /// Sets the problems of a report, and returns it with the warnings about settings.
     private func publish(_ report: Report, isPeriodic: Bool) -> Report {
         var report = report
-        let warnings = report.hosted == nil ? [] : settingsWarnings
-        report.hosted?.warnings = warnings.map { HostedStatus.Notice($0) }
+        let warnings = report.status.hosted == nil ? [] : settingsWarnings
+        report.status.hosted?.warnings = warnings.map { HostedStatus.Notice($0) }
         let others =
-            (report.hosted?.contentProblems ?? []).filter { !$0.has(.hostedContentMissing) } + warnings
-        let isCheck = isPeriodic && report.hosted?.isKnown != false
+            (report.status.hosted?.contentProblems ?? []).filter { !$0.has(.hostedContentMissing) } + warnings
+        let isCheck = isPeriodic && report.status.hosted?.isKnown != false
         let unreadable = report.unreadable
         missing.withLock { missing in
             let decision = missing.decide(unreadable, isPeriodic: isCheck)
@@ -130,17 +118,17 @@ package final class HostedHealthMonitor: Sendable {
 
     private static func report(_ health: HostedHealth, tables: HostedTables) -> Report {
         guard !tables.isEmpty || !health.unconfigured.isEmpty else { return Report() }
-        var report = Report(hosted: HostedStatus(health, limit: listLimit))
+        var report = Report(status: HostedReport(hosted: HostedStatus(health, limit: listLimit)))
         report.unreadable = health.problems.filter { $0.condition != .underReplicated }
         for registry in tables.registries {
             let (name, isReplicated) = (registry.host.text, registry.replicas > 1)
-            report.registries[name] = NodeStatus.Registry.HostingStatus(
+            report.status.registries[name] = NodeStatus.Registry.HostingStatus(
                 quota: registry.quota > 0 ? registry.quota : nil,
                 replicas: isReplicated ? registry.replicas : nil,
                 missingReplicas: isReplicated && health.isKnown ? health.shortBlobs[name] ?? 0 : nil)
         }
         if health.isKnown, let replicas = tables.modules.map(\.replicas).max(), replicas > 1 {
-            report.modules = NodeStatus.Modules(
+            report.status.modules = NodeStatus.Modules(
                 versions: health.moduleVersions, replicas: replicas,
                 missingReplicas: health.problems.count { $0.key.group.registry == nil })
         }

@@ -1,19 +1,11 @@
 import FleetModel
 import Support
-import Synchronization
 
-/// The metrics of the sites that report to this node, and of the images that it keeps.
-public final class FleetMetricsFamily: Metric {
-    private let state = Mutex<(fleet: FleetStatus, keep: NodeStatus.Keep?)>((FleetStatus(), nil))
+/// The metrics of the sites that report to this node.
+package struct FleetMetrics: Metric {
+    let fleet: FleetStatus
 
-    public init() {}
-
-    package func update(_ fleet: FleetStatus, keep: NodeStatus.Keep?) {
-        state.withLock { $0 = (fleet, keep) }
-    }
-
-    public func render(into text: inout String) {
-        let (fleet, keep) = state.withLock { $0 }
+    package func render(into text: inout String) {
         func gauge(_ name: String, _ help: String, _ series: [(labels: [(String, String)], value: Int64?)]) {
             MetricText.family(name, help, series, into: &text)
         }
@@ -113,13 +105,6 @@ public final class FleetMetricsFamily: Metric {
                     ([("rollout", rollout), ("reason", $0.key)], $0.value)
                 }
             })
-        gauge(
-            "edgenode_keep_images",
-            "Images that [keep] finds in use; absent while one of its sources cannot be read.",
-            [([], keep?.inUse.map(Int64.init))])
-        gauge(
-            "edgenode_keep_stored_images", "Images in use that are completely stored.",
-            [([], keep.map { Int64($0.stored) })])
     }
 
     private static func clientNodeSeries(of site: FleetStatus.Site) -> [(

@@ -1,4 +1,5 @@
 import FleetModel
+import StatusUI
 
 /// The commands that promote and roll back a rollout. There are no buttons, because the API refuses changes from web pages.
 ///

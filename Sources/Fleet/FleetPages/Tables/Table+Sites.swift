@@ -1,5 +1,6 @@
 import FleetModel
 import StatusModel
+import StatusUI
 
 /// The tables of sites and their nodes.
 extension Table {

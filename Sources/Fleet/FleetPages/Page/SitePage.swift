@@ -1,4 +1,5 @@
 import FleetModel
+import StatusUI
 
 /// The page of one site: its problems, failed pulls, rollouts, machines and nodes.
 struct SitePage {

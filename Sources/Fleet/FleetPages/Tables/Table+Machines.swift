@@ -1,5 +1,6 @@
 import FleetModel
 import Problems
+import StatusUI
 
 extension Table {
     /// The machines of a site or the client nodes of a cluster, with a column for each rollout.

@@ -1,4 +1,5 @@
 import FleetModel
+import StatusUI
 import Support
 
 /// Groups of problems, each with links to its sites.

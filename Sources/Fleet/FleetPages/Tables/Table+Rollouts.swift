@@ -1,5 +1,6 @@
 import FleetModel
 import StatusReport
+import StatusUI
 
 /// The tables of rollouts, their sites and their revisions.
 extension Table {

@@ -1,4 +1,5 @@
 import FleetModel
+import StatusUI
 
 /// The sites and rollouts: a section of the status page, and a page with all sites.
 struct FleetPage {

@@ -59,11 +59,11 @@ extension NodeConfiguration {
             }
         }
         warnings += store.maxUnused.map { warning(forAgeLimit: $0.pattern) }
-        return warnings.compactMap { $0?.worded(for: siteNode) }
+        return warnings.compactMap { $0?.worded(for: enrolledNode) }
     }
 
     /// Commands show the warnings without a registry, which would select the remedies for an enrolled node.
-    private var siteNode: Problem.SiteNode? {
+    private var enrolledNode: Problem.SiteNode? {
         guard case .enrolled(let enrollment) = mode.site else { return nil }
         return Problem.SiteNode(site: enrollment.profile.site.name, node: enrollment.key)
     }

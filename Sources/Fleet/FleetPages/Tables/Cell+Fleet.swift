@@ -1,5 +1,6 @@
 import FleetModel
 import StatusModel
+import StatusUI
 
 extension Table.Tone {
     init(_ state: FleetStatus.State) {

@@ -4,11 +4,11 @@ import StatusModel
 import StatusReport
 
 /// Checks the health of hosted content and the settings that concern it.
-package enum HostingChecks {
+enum HostingChecks {
     private static let subject = "hosting"
 
     /// Returns the findings about a running node, apart from its problems.
-    package static func findings(_ status: HostedStatus?) -> [Finding] {
+    static func findings(_ status: HostedStatus?) -> [Finding] {
         guard let status else { return [] }
         guard status.isKnown else {
             return [.warning(subject, status.summary, "run this command again in a few seconds")]
@@ -18,7 +18,7 @@ package enum HostingChecks {
     }
 
     /// Returns the findings that need no running node.
-    package static func findings(_ configuration: NodeConfiguration) -> [Finding] {
+    static func findings(_ configuration: NodeConfiguration) -> [Finding] {
         guard !configuration.hostedTables.isEmpty else { return [] }
         let unknown = Finding.warning(
             subject, "the health of hosted content is unknown without a running node",

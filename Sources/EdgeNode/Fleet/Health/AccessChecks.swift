@@ -4,9 +4,9 @@ import NodeEnvironment
 import StatusModel
 
 /// Checks who can use a head office.
-package enum AccessChecks {
+enum AccessChecks {
     /// - Parameter isSetUp: whether `edgenode setup` has configured the node.
-    package static func findings(_ configuration: NodeConfiguration, isSetUp: Bool) -> [Finding] {
+    static func findings(_ configuration: NodeConfiguration, isSetUp: Bool) -> [Finding] {
         let fleet = DataDirectory(configuration.node.dataDirectory).fleet
         let isHeadOffice =
             isSetUp || ["inventory.jsonl", "drafts.json"].contains { access("\(fleet)/\($0)", F_OK) == 0 }

@@ -1,5 +1,6 @@
 import FleetModel
 import StatusModel
+import StatusUI
 import Support
 
 /// The summaries at the top of the fleet's pages.

@@ -1,4 +1,5 @@
 import FleetModel
+import StatusUI
 import Support
 
 /// The page of one rollout: the progress of its newest revision, the content of any revision, and its history.

@@ -9,10 +9,10 @@ import Problems
 import StatusModel
 
 /// Checks that the bucket can be listed, written and read with the node's settings, and that it keeps its objects.
-package enum BucketChecks {
+enum BucketChecks {
     private static let subject = "bucket"
 
-    package static func findings(_ configuration: NodeConfiguration, version: String) async -> [Finding] {
+    static func findings(_ configuration: NodeConfiguration, version: String) async -> [Finding] {
         do {
             let logger = Logger(label: "doctor") { _ in SwiftLogNoOpLogHandler() }
             guard

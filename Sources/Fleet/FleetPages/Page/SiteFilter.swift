@@ -1,5 +1,6 @@
 import FleetModel
 import HTTPFront
+import StatusUI
 import Support
 
 /// The viewer's choice of sites, from a page's query. An empty field matches all sites.
