@@ -31,7 +31,7 @@ struct ClientInvitation {
         let expires = isoTime(invitation.expires)
         guard !json else {
             return try Terminal.show(
-                json: Output(
+                snakeCaseJSON: Output(
                     token: invitation.token, id: invitation.id, expires: expires,
                     addresses: invitation.addresses,
                     command: "echo \(invitation.token) | sudo edgenode join -"))

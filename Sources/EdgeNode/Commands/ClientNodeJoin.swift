@@ -88,7 +88,7 @@ struct ClientNodeJoin {
         }
         if command.json {
             try Terminal.show(
-                json: Summary(
+                snakeCaseJSON: Summary(
                     changed: changed, dryRun: isDryRun, site: enrollment.profile.site,
                     key: isDryRun && outcome.isNew ? nil : enrollment.key, running: isRunning,
                     confirmed: outcome.unconfirmedReason == nil, proxy: enrollment.proxy?.origin,

@@ -147,7 +147,7 @@ struct ClusterInitCommand: AsyncParsableCommand {
             return lines.forEach(Terminal.show)
         }
         try Terminal.show(
-            json: Output(
+            snakeCaseJSON: Output(
                 changed: isNew || hasNewRoles || outcome?.changed == true || tokenFile != nil,
                 cluster: "\(own.cluster)", zone: own.zone.text, sharesPrivate: own.roles.contains(.private),
                 expires: token.invitation.deadline.ISO8601Format(), token: command == nil ? nil : token.text,

@@ -44,7 +44,7 @@ struct ClusterJoin {
         let joined = "joined the cluster \(output.cluster), zone \(invitation.zone)"
         let stays = "this node is already in the cluster \(output.cluster)"
         guard let start else {
-            if command.json { return try Terminal.show(json: output) }
+            if command.json { return try Terminal.show(snakeCaseJSON: output) }
             if isMember { return Terminal.show(output.changed ? stays : "\(stays); nothing changed") }
             let hasRestarted = move != nil && DataDirectory(location.configuration.node.dataDirectory).isInUse
             return Terminal.show(
@@ -68,7 +68,7 @@ struct ClusterJoin {
         output.zone = invitation.zone.text
         (output.running, output.met, output.sharesPrivate) = (outcome.report != nil, hasMet, isShared)
         (output.clientCommand, output.goCommand) = (clients.command, clients.goCommand)
-        try Terminal.show(json: output)
+        try Terminal.show(snakeCaseJSON: output)
     }
 
     /// Only an operator may readmit a revoked node, so it does not join again even if the token would admit it.

@@ -1,6 +1,5 @@
 import Access
 import Gossip
-import HeadOfficeSetup
 import NodeCluster
 import NodeConfig
 import NodeEnvironment

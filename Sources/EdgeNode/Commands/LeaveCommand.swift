@@ -36,7 +36,7 @@ struct LeaveCommand: AsyncParsableCommand {
         guard configuration.mode.isClientNode else {
             try checkIsNoMember(configuration, data)
             say("this machine is not a client node; nothing changed")
-            if json { try Terminal.show(json: Summary(changed: false, site: nil, clients: nil)) }
+            if json { try Terminal.show(snakeCaseJSON: Summary(changed: false, site: nil, clients: nil)) }
             return
         }
         // Only root can have configured the machine's clients.
@@ -63,7 +63,8 @@ struct LeaveCommand: AsyncParsableCommand {
             say("to remove it from the site's list too, run \(Self.removal(of: enrollment))")
         }
         if json {
-            try Terminal.show(json: Summary(changed: true, site: enrollment?.profile.site, clients: report))
+            try Terminal.show(
+                snakeCaseJSON: Summary(changed: true, site: enrollment?.profile.site, clients: report))
         }
     }
 

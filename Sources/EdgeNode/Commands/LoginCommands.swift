@@ -193,8 +193,10 @@ struct CredentialsCommand: ParsableCommand {
                 Terminal.show("credentials not found in native keychain")
                 throw ExitCode(1)
             }
-            try Terminal.show(json: ["ServerURL": server, "Username": "edgenode", "Secret": grant.token])
-        case "list": try Terminal.show(json: logins.mapValues { _ in "edgenode" })
+            try Terminal.show(snakeCaseJSON: [
+                "ServerURL": server, "Username": "edgenode", "Secret": grant.token,
+            ])
+        case "list": try Terminal.show(snakeCaseJSON: logins.mapValues { _ in "edgenode" })
         default: throw CommandFailure(.usage, "use edgenode login and edgenode logout to change logins")
         }
     }

@@ -15,7 +15,7 @@ struct ScanCommand: AsyncParsableCommand {
     func run() async throws {
         let report = try await location.client().call(ScanResponder.report, ())
         if json {
-            try Terminal.show(json: report)
+            try Terminal.show(snakeCaseJSON: report)
         } else {
             Table.scan(report, in: .text).lines.forEach(Terminal.show)
             Terminal.show(report.summary)

@@ -1,6 +1,5 @@
 import FoundationEssentials
 import Glibc
-import HeadOfficeSetup
 import NodeConfig
 import NodeEnvironment
 import Support

@@ -56,7 +56,9 @@ struct TLSCommand: AsyncParsableCommand {
                 }
                 return Terminal.show(authority.pem.trimmed(of: \.isWhitespace))
             }
-            if json, let access = configuration.clientAccess { return try Terminal.show(json: access) }
+            if json, let access = configuration.clientAccess {
+                return try Terminal.show(snakeCaseJSON: access)
+            }
             try configuration.describeTLS().forEach(Terminal.show)
         }
     }

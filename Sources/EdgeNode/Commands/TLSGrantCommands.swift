@@ -29,7 +29,7 @@ struct TLSGrantsCommand: ParsableCommand {
         guard json else { return Self.lines(grants).forEach(Terminal.show) }
         let batch = grants.batch
         try Terminal.show(
-            json: Report(members: Self.rows(grants), batch: batch.hosts.isEmpty ? nil : batch.id))
+            snakeCaseJSON: Report(members: Self.rows(grants), batch: batch.hosts.isEmpty ? nil : batch.id))
     }
 
     private static func rows(_ grants: NameGrants) -> [Row] {

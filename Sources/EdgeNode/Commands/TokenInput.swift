@@ -1,5 +1,4 @@
 import Glibc
-import HeadOfficeSetup
 import NodeCluster
 import NodeTrust
 import Support

@@ -11,7 +11,7 @@ enum Terminal {
     static func prompt(_ text: String) { write(text, to: STDERR_FILENO) }
     static func printError(_ line: String) { write(TerminalText.lines(line) + "\n", to: STDERR_FILENO) }
 
-    static func show(json value: some Encodable) throws {
+    static func show(snakeCaseJSON value: some Encodable) throws {
         show(String(decoding: try JSONStyle.snakeCase.indented.encode(value), as: UTF8.self))
     }
 

@@ -13,7 +13,7 @@ struct FleetOptions: ParsableArguments {
 
     /// Prints `value` if --json is set, and otherwise `lines`.
     func show(_ value: some Encodable, lines: @autoclosure () -> [String]) throws {
-        if json { try Terminal.show(json: value) } else { lines().forEach(Terminal.show) }
+        if json { try Terminal.show(snakeCaseJSON: value) } else { lines().forEach(Terminal.show) }
     }
 }
 

@@ -66,7 +66,7 @@ struct RolloutCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try options.location.client()
             let rollouts = try await client.fleet().rollouts
-            if options.json { return try Terminal.show(json: ["rollouts": rollouts]) }
+            if options.json { return try Terminal.show(snakeCaseJSON: ["rollouts": rollouts]) }
             guard rollouts.isEmpty else { return FleetText.rollouts(rollouts).forEach(Terminal.show) }
             let own = try await client.status().report.node.siteProgress?.rollouts ?? [:]
             for (name, progress) in own.sorted(by: { $0.key < $1.key }) {

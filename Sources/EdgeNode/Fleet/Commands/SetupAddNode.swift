@@ -70,7 +70,7 @@ struct SetupAddNode {
         if !activation.isCurrent {
             Terminal.printError("note: start or restart this node first: edgenode run")
         }
-        guard !json else { return try Terminal.show(json: output) }
+        guard !json else { return try Terminal.show(snakeCaseJSON: output) }
         if let key = invitation.node {
             return Terminal.show(
                 """

@@ -100,7 +100,7 @@ struct SetupCommand: AsyncParsableCommand {
         guard json else { return try describe(after, isRunning: activation.isCurrent, changed: changed) }
         let clients = after.clientAccess
         try Terminal.show(
-            json: Output(
+            snakeCaseJSON: Output(
                 changed: changed, running: activation.isCurrent, url: clients?.url,
                 registryHost: after.registryHosts.first, pin: clients?.pin,
                 clientCommand: clients?.clientCommand, token: tokens.generated[.deployer],

@@ -57,7 +57,7 @@ struct SetupJoin {
             changed: changed || activation.changed, running: activation.isCurrent,
             key: "\(cluster.admission.key.id)", url: clients?.url, pin: clients?.pin,
             clientCommand: clients?.clientCommand)
-        guard !json else { return try Terminal.show(json: output) }
+        guard !json else { return try Terminal.show(snakeCaseJSON: output) }
         Terminal.show(
             (output.changed
                 ? "joined the head office" : "nothing has changed; this node is in the head office")

@@ -104,7 +104,7 @@ struct SiteJoin {
         let url = after.secureOrigin.map { "\($0)/client-config" }
         let curlOptions = pin.map { "-fsSk --pinnedpubkey \($0)" } ?? "-fsS"
         try Terminal.show(
-            json: Summary(
+            snakeCaseJSON: Summary(
                 changed: changed, site: outcome.enrollment.profile.site.name, key: outcome.enrollment.key,
                 running: isRunning, confirmed: isConfirmed, proxy: outcome.enrollment.proxy?.origin, pin: pin,
                 clientUrl: url, clientCommand: url.map { "curl \(curlOptions) \($0) | sudo sh" }))
