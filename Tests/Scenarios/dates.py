@@ -31,7 +31,7 @@ def fixture_dates() -> dict[str, datetime]:
 
 
 def machine_time() -> float:
-    """Returns the time without any shift, as Go programs and the file system have it."""
+    """Returns the time without any shift, as Go programs have it."""
     return time.time() - int(SHIFT.get(OFFSET, 0))
 
 

@@ -14,7 +14,7 @@ from dates import DATES, fixture_dates
 
 DAY = 86_400
 SAMPLE = '''
-import subprocess, time, unittest
+import os, subprocess, tempfile, time, unittest
 from dates import SHIFT, DatedTest, at_date_of, skip_when_ahead
 
 def child_time(**variables):
@@ -27,6 +27,11 @@ class Sample(DatedTest):
     def assert_clocks(self, expected):
         for found in self.start, child_time():
             self.assertAlmostEqual(found, expected, delta=3600)
+        with tempfile.NamedTemporaryFile() as file:
+            self.assertAlmostEqual(os.stat(file.name).st_mtime, expected, delta=3600)
+            for modified in 0, int(expected) - 60, int(expected) - 30 * 86400:
+                os.utime(file.name, (modified, modified))
+                self.assertEqual(os.fstat(file.fileno()).st_mtime, modified)
         if SHIFT:
             self.assertAlmostEqual(child_time(CLOCK_OFFSET="86400"), expected + 86400, delta=3600)
 

@@ -1,7 +1,8 @@
 /* Shifts the wall clock of a process, for LD_PRELOAD; monotonic clocks stay right. The offset in seconds is CLOCK_OFFSET,
    or the 64-bit integer in the file CLOCK_OFFSET_FILE, which may change while the process runs. CLOCK_BASE_OFFSET is
-   added to it, and moves a whole test to another date. A deadline on the wall clock is shifted back, because the kernel's
-   clock is right. The file BOOT_ID_FILE replaces the kernel's boot ID, so that a restart looks like a reboot. */
+   added to it, and moves a whole test to another date, including the times of the files that it writes. A deadline on the
+   wall clock is shifted back, because the kernel's clock is right. The file BOOT_ID_FILE replaces the kernel's boot ID, so
+   that a restart looks like a reboot. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -12,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
 #include <time.h>
@@ -98,4 +100,57 @@ int timerfd_settime(int timer, int flags, const struct itimerspec *value, struct
     struct itimerspec then = *value;
     if (flags & TFD_TIMER_ABSTIME) then.it_value = shifted_back(&value->it_value);
     return real(timer, flags, &then, before);
+}
+
+/* Only file times within a day of the kernel's clock move. Older ones must stay: Python compares those of its library
+   with its compiled files, and a node marks its spare files with the time 0. */
+static int is_recent(time_t seconds) { return labs(seconds - (time(NULL) - offset())) < 86400; }
+
+static void shift_file_time(time_t *seconds) {
+    if (is_recent(*seconds)) *seconds += base_offset;
+}
+
+#define SHIFT_STATUS(name, parameters, arguments)                \
+    int name parameters {                                        \
+        static int(*real) parameters;                            \
+        if (!real) *(void **)&real = dlsym(RTLD_NEXT, #name);    \
+        int result = real arguments;                             \
+        if (result != 0 || base_offset == 0) return result;      \
+        shift_file_time(&status->st_atim.tv_sec);                \
+        shift_file_time(&status->st_mtim.tv_sec);                \
+        shift_file_time(&status->st_ctim.tv_sec);                \
+        return 0;                                                \
+    }
+
+SHIFT_STATUS(stat, (const char *path, struct stat *status), (path, status))
+SHIFT_STATUS(stat64, (const char *path, struct stat64 *status), (path, status))
+SHIFT_STATUS(lstat, (const char *path, struct stat *status), (path, status))
+SHIFT_STATUS(lstat64, (const char *path, struct stat64 *status), (path, status))
+SHIFT_STATUS(fstat, (int file, struct stat *status), (file, status))
+SHIFT_STATUS(fstat64, (int file, struct stat64 *status), (file, status))
+SHIFT_STATUS(fstatat, (int folder, const char *path, struct stat *status, int flags), (folder, path, status, flags))
+SHIFT_STATUS(fstatat64, (int folder, const char *path, struct stat64 *status, int flags), (folder, path, status, flags))
+
+/* Returns the access and modification times as the kernel must store them. NULL stands for the present. */
+static const struct timespec *stored_times(const struct timespec *times, struct timespec result[2]) {
+    if (!times) return NULL;
+    for (int index = 0; index < 2; index++) {
+        result[index] = times[index];
+        if (is_recent(times[index].tv_sec - base_offset)) result[index].tv_sec -= base_offset;
+    }
+    return result;
+}
+
+int utimensat(int folder, const char *path, const struct timespec times[2], int flags) {
+    static int (*real)(int, const char *, const struct timespec *, int);
+    if (!real) *(void **)&real = dlsym(RTLD_NEXT, "utimensat");
+    struct timespec stored[2];
+    return real(folder, path, stored_times(times, stored), flags);
+}
+
+int futimens(int file, const struct timespec times[2]) {
+    static int (*real)(int, const struct timespec *);
+    if (!real) *(void **)&real = dlsym(RTLD_NEXT, "futimens");
+    struct timespec stored[2];
+    return real(file, stored_times(times, stored));
 }
