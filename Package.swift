@@ -454,7 +454,7 @@ let testSupport: [Target] = [
         [
             "Support", "FetchPlanning", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
             "PeerExchange",
-            "PullThrough", "Logging", "NIOCore",
+            "PullThrough", "Logging", "NIOCore", "ServerTesting",
         ]),
     program("EncoderDigests", ["Support", "Deflate"], optimized),
     library(
@@ -488,7 +488,7 @@ let testSuites: [Target] = [
         "ZoneCopiesTests",
         [
             "Support", "ChunkStore", "PeerExchange", "PullThrough", "CopyPlacement", "StatusReport",
-            "ZoneCopies", "OCI", "Problems",
+            "ZoneCopies", "OCI", "Problems", "ServerTesting",
         ]),
     tests(
         "ZoneSimulationTests",
@@ -580,7 +580,8 @@ let testSuites: [Target] = [
     tests("IdentityTests", ["Identity", "Gossip", "Access", "FeatureSettings"]),
     tests("SigstoreTests", ["Sigstore", "Support", "Certificates", "NodeTestSupport"]),
     tests(
-        "SiteClientsTests", ["SiteClients", "FleetModel", "HTTPFront", "Problems", "RegistryCore", "Support"]),
+        "SiteClientsTests",
+        ["SiteClients", "FleetModel", "HTTPFront", "Problems", "RegistryCore", "Support", "ServerTesting"]),
     tests("FleetSiteTests", ["FleetSite", "Gossip", "FleetModel", "NodeTestSupport", "Logging"]),
     tests(
         "FleetPlanTests",
@@ -602,12 +603,14 @@ let testSuites: [Target] = [
     tests("BackupTests", ["Backup", "Support", "NodeTestSupport"]),
     tests("ObjectStorageTests", ["ObjectStorage", "Support", "Upstream"]),
     tests("BucketStoreTests", ["BucketStore"]),
-    tests("CertificatesTests", ["Certificates"]),
+    tests("CertificatesTests", ["Certificates", "ServerTesting"]),
     tests("AutoTLSTests", ["AutoTLS", "Certificates", "Gossip"]),
     tests("VulnerabilitiesTests", ["Vulnerabilities", "GoModule", "NodeTestSupport", "NIOCore"]),
     tests("WebhooksTests", ["Webhooks", "NodeTestSupport"]),
     tests("ContentPolicyTests", ["ContentPolicy", "Support", "NodeTestSupport", "Logging"]),
-    tests("FleetModelTests", ["Support", "Problems", "Certificates", "Gossip", "OCI", "FleetModel"]),
+    tests(
+        "FleetModelTests",
+        ["Support", "Problems", "Certificates", "Gossip", "OCI", "FleetModel", "ServerTesting"]),
     tests(
         "FleetSiteJoinTests",
         [

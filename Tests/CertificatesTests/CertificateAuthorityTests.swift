@@ -1,3 +1,4 @@
+import ServerTesting
 import Testing
 
 @testable import Certificates
@@ -34,7 +35,9 @@ struct CertificateAuthorityTests {
     }
 
     @Test func aCertificateIsValidFrom1970UntilItExpiresAndOnlyUnderItsRoot() throws {
-        let (issuer, other, now) = (try authority(), try authority(), 1_800_000_000)
+        let issuer = try authority()
+        let other = try authority()
+        let now = Int(FakeTime.seconds)
         let end = now + 86_400
         let certificate = try issuer.issue(
             to: PrivateKey().publicKey, for: [#require(HostName("app"))], until: end)

@@ -1,5 +1,6 @@
 import Gossip
 import Problems
+import ServerTesting
 import Testing
 
 @testable import FleetModel
@@ -11,7 +12,7 @@ import Testing
 
     private func problem(
         _ code: String, _ severity: Problem.Severity = .error, subject: String = "", reason: String = "why",
-        since: Int64 = 1_800_000_000
+        since: Int64 = FakeTime.seconds
     ) -> Problem {
         Problem(code: code, severity: severity, subject: subject, facts: ["reason": reason], since: since)
     }

@@ -2,6 +2,7 @@ import Foundation
 import NIOCore
 import NIOEmbedded
 import NIOPosix
+import ServerTesting
 
 @testable import HTTPFront
 
@@ -26,7 +27,7 @@ struct EmbeddedFront {
         let loop = EmbeddedEventLoop()
         state = LoopState(
             eventLoop: loop, index: 0, resolution: .milliseconds(100), answerBytes: responseCache ?? 1 << 20,
-            wallClock: { 1_800_000_000 + Int64(loop.now.uptimeNanoseconds / 1_000_000_000) })
+            wallClock: { FakeTime.seconds + Int64(loop.now.uptimeNanoseconds / 1_000_000_000) })
         if responseCache != nil { state.replace(responder) }
         channel = try Self.connect(front, state, loop, begun)
     }

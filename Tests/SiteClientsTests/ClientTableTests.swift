@@ -1,10 +1,11 @@
 import Problems
+import ServerTesting
 import Testing
 
 @testable import SiteClients
 
 struct ClientTableTests {
-    private static let start: Int64 = 1_800_000_000
+    private static let start = FakeTime.seconds
     private static let day: Int64 = 86_400
 
     private var table = ClientTable(at: start)

@@ -30,19 +30,20 @@ struct StatusPageTests {
             counted.line += UInt64(step % 7) << 27
             (counted.answers, counted.hits) = (UInt64(step) * 10, UInt64(step) * 9)
             (counted.stored, counted.room) = (UInt64(step) << 28, 400 << 30)
-            history.add(counted, now: 1_800_000_000 + Int64(step) * 600)
+            history.add(counted, now: FakeTime.seconds + Int64(step) * 600)
         }
         var cached = ContentOverview()
         cached.largest = (1...5).map {
             ContentItem(
                 kind: .image, name: "\(long):\($0)", isWhole: $0 > 1, bytes: 9 << 30,
-                lastUsed: Date(timeIntervalSince1970: 1_800_300_000), isPrivate: $0 == 2, isPinned: $0 == 3)
+                lastUsed: FakeTime.date + 300_000, isPrivate: $0 == 2, isPinned: $0 == 3)
         }
         (cached.latest, cached.count) = (cached.largest, 70_000)
         return StatusPage(
             NodeStatusReport(node: status, metrics: Metrics()),
             .init(
-                history: history, cached: cached, now: 1_800_000_000 + 600 * 600, address: "http://edge:4890")
+                history: history, cached: cached, now: FakeTime.seconds + 600 * 600,
+                address: "http://edge:4890")
         )
     }
 

@@ -1,6 +1,7 @@
 import Foundation
 import HTTPFront
 import Problems
+import ServerTesting
 import StatusReport
 import StatusUI
 import Testing
@@ -114,13 +115,13 @@ struct StatusTests {
 
     @Test func reportsVersionCertificateExpiryAndFreeSpace() async throws {
         var status = Self.healthy
-        status.certificates = [.init(name: "tls", expires: 1_800_000_000)]
+        status.certificates = [.init(name: "tls", expires: Int(FakeTime.seconds))]
         (status.store.diskBytes, status.store.diskFreeBytes) = (1000, 400)
         let text = try await answer("/metrics", status).text
         for line in [
             "edgenode_build_info{version=\"1.2<3>\"} 1", "edgenode_disk_bytes 1000",
             "edgenode_disk_free_bytes 400",
-            "edgenode_certificate_expiry_timestamp_seconds{certificate=\"tls\"} 1800000000",
+            "edgenode_certificate_expiry_timestamp_seconds{certificate=\"tls\"} \(FakeTime.seconds)",
         ] { #expect(text.contains("\n\(line)\n"), "\(line)") }
         #expect(try await !answer("/metrics").text.contains("edgenode_certificate"))
     }

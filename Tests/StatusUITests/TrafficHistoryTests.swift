@@ -1,4 +1,5 @@
 import Foundation
+import ServerTesting
 import StatusUI
 import Testing
 
@@ -6,7 +7,7 @@ import Testing
 struct TrafficHistoryTests {
     private let file = NSTemporaryDirectory() + "history-\(UUID().uuidString)"
     /// The beginning of a step.
-    private let start: Int64 = 1_800_000_000
+    private let start = FakeTime.seconds
 
     private func counted(_ served: UInt64, line: UInt64 = 0, stored: UInt64 = 0, room: UInt64 = 0)
         -> TrafficSample

@@ -53,7 +53,7 @@ struct ScheduledWarmingTests {
     @Test(arguments: ["window", "reload", "stop"])
     func anEventCancelsTheDownloads(event: String) async throws {
         let (directory, clock) = (try TemporaryDirectory(), ManualClock())
-        let date = Watched(Date(timeIntervalSince1970: 1_800_000_000))
+        let date = Watched(FakeTime.date)
         let warming = ScheduledWarming(
             try environment(module: "example.com/a"), file: directory.path + "/warm.json",
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, clock: clock,

@@ -11,7 +11,7 @@ import Testing
 private struct Keeper {
     var plan: KeepPlan
     var instant = ContinuousClock.now
-    var time: Int64 = 1_800_000_000
+    var time = FakeTime.seconds
     /// The pin that each name resolves to. Other names resolve to themselves.
     var targets: [String: String] = [:]
     /// The names whose download fails.
@@ -162,7 +162,7 @@ struct KeepPlanTests {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let text = String(decoding: try encoder.encode(keeper.plan.holds.entries), as: UTF8.self)
-        #expect(text == #"{"a":{"lastUse":1800000000,"names":["a"],"tags":["oci/a"]}}"#)
+        #expect(text == #"{"a":{"lastUse":\#(FakeTime.seconds),"names":["a"],"tags":["oci/a"]}}"#)
     }
 
     // MARK: retries

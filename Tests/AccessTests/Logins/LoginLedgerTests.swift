@@ -1,5 +1,6 @@
 import Access
 import Foundation
+import ServerTesting
 import Support
 import Testing
 
@@ -27,7 +28,7 @@ import Testing
     }
 
     private static let login = key(0)
-    private static let offsets: [(Int64, Int64)] = [(0, 0), (1_800_000_000, 0), (0, 1_800_000_000)]
+    private static let offsets: [(Int64, Int64)] = [(0, 0), (FakeTime.seconds, 0), (0, FakeTime.seconds)]
 
     private static func key(_ number: Int, subject: String = "registry.test/app") -> LoginLedger.Key {
         LoginLedger.Key(subject: subject, hash: Base64.encode(Digest(of: "\(number)".utf8).bytes))
@@ -99,14 +100,14 @@ import Testing
     }
 
     @Test func aNodeThatLostItsClockLearnsTheAgeAndKeepsItWhenTheClockIsSet() {
-        var (one, two, three) = (Node(offset: 1_800_000_000), Node(offset: 1_800_000_000), Node())
+        var (one, two, three) = (Node(offset: FakeTime.seconds), Node(offset: FakeTime.seconds), Node())
         one.accept(at: 100)
         two.hear(one, at: 100)
         two.offset = 0
         #expect(!three.hear(two, at: 200).isChanged)
         two.hear(one, at: 200)
         #expect(two.age(at: 200) == 100)
-        two.offset = 1_800_000_000
+        two.offset = FakeTime.seconds
         two.ledger.clockMoved(by: two.offset)
         #expect(two.age(at: 300) == 200)
     }

@@ -1,4 +1,5 @@
 import ChunkStore
+import ServerTesting
 import Support
 import Synchronization
 import Testing
@@ -14,7 +15,7 @@ import Testing
 
         var clock: StoreClock {
             StoreClock(
-                milliseconds: { self.state.withLock { 1_800_000_000_000 + $0.uptime + $0.ahead } },
+                milliseconds: { self.state.withLock { FakeTime.milliseconds + $0.uptime + $0.ahead } },
                 uptime: { self.state.withLock { $0.uptime } })
         }
 

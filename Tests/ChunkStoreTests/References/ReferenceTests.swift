@@ -1,4 +1,5 @@
 import Foundation
+import ServerTesting
 import Support
 import Testing
 
@@ -38,7 +39,7 @@ import Testing
         let name = try ReferenceName("oci/docker.io/library/nginx:1.27")
         try await store.setReference(.sample(name.text, first))
         var changed = try Reference.sample(name.text, second)
-        changed.checked = Date(timeIntervalSince1970: 1_800_000_000)
+        changed.checked = FakeTime.date
         changed.validator = nil
         changed.contentType = nil
         changed.h1 = nil

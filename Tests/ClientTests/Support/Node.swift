@@ -64,7 +64,8 @@ final class Node: Sendable {
     }
 
     private static func environment(home: String) -> [String: String] {
-        CrashWatch.reporting(["HOME": home, "PATH": "/usr/bin:/bin", "SWIFT_BACKTRACE": "enable=no"])
+        let variables = ["HOME": home, "PATH": "/usr/bin:/bin", "SWIFT_BACKTRACE": "enable=no"]
+        return ClockShift.inheriting(CrashWatch.reporting(variables))
     }
 
     /// Ends the node as a service manager does.

@@ -6,6 +6,7 @@ import NodeCluster
 import NodeConfig
 import NodeHealth
 import PeerExchange
+import ServerTesting
 import StatusModel
 import Testing
 import Upstream
@@ -16,7 +17,7 @@ import Upstream
 struct DoctorTests {
     private static let well = PeerProbeResult(
         datagram: .milliseconds(1), largestDatagram: .milliseconds(1), stream: .milliseconds(3),
-        silence: .seconds(1), clock: Date(timeIntervalSince1970: 1_800_000_000))
+        silence: .seconds(1), clock: FakeTime.date)
 
     /// A member, with what differs from one to which all ways are open.
     private func member(

@@ -35,6 +35,15 @@ struct Release: Sendable, CustomTestStringConvertible {
     var folder: String { "\(PackagingTests.root)/Tests/Data/releases/\(name)" }
     var testDescription: String { name }
 
+    /// The time at which the release's tests run, shortly after its files were written.
+    var date: Date {
+        get throws {
+            let row = try read("../dates.txt").split(separator: "\n").first { $0.hasPrefix(name + " ") }
+            let text = try #require(row?.split(separator: " ").last, "dates.txt lacks \(name)")
+            return try Date(String(text), strategy: .iso8601)
+        }
+    }
+
     func read(_ file: String) throws -> String {
         try String(contentsOfFile: "\(folder)/\(file)", encoding: .utf8)
     }

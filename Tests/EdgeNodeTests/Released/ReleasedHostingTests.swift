@@ -9,8 +9,6 @@ import Testing
 @Suite("Hosted content, queued pushes and traffic history of release f94722c8", .serialized)
 struct ReleasedHostingTests {
     private let release = Release.vf94722c8
-    /// A time shortly after the data folders were written, in seconds since 1970.
-    private let written: Int64 = 1_798_247_400
 
     @Test(arguments: ["first", "second"])
     func preservesTagsReferrersAndDeletions(data: String) async throws {
@@ -25,11 +23,9 @@ struct ReleasedHostingTests {
         let site = try await ReleasedSite(release, "first")
         var member = try await ReleasedSite(release, "second")
         member.node.environment["EDGENODE_CLUSTER_SEEDS"] = site.clusterAddress
-        // Tombstones expire after 90 days, so the nodes must appear to have stopped a moment ago.
-        let shift = (Int64(Date().timeIntervalSince1970) - written) * 1000
-        for one in [site, member] {
-            try one.shiftReferences(byMilliseconds: shift)
-            if isIndexLost { try one.deleteIndex() }
+        if isIndexLost {
+            try site.deleteIndex()
+            try member.deleteIndex()
         }
         let (first, firstURL) = try await site.node.start()
         let (second, secondURL) = try await member.node.start()
@@ -55,7 +51,7 @@ struct ReleasedHostingTests {
     }
 
     @Test func replicationListFormatIsUnchanged() throws {
-        let now = Date(timeIntervalSince1970: Double(written))
+        let now = try release.date
         for line in try release.table("replication.txt") {
             let bytes = Array(try #require(Data(base64Encoded: line[1])))
             let encoded =
@@ -107,14 +103,10 @@ struct ReleasedHostingTests {
     @Test func readsAndShowsTrafficHistory() async throws {
         let site = try await ReleasedSite(release, "first")
         let history = TrafficHistory(path: site.node.data + "/history")
+        let written = Int64(try release.date.timeIntervalSince1970)
         let day = try #require(history.spans(1, of: 86_400, now: written).first)
         #expect([day.served, day.line, day.answers, day.hits, day.stored] == [83_329, 1544, 62, 59, 60_864])
 
-        // The page covers only the last 30 days, so the file gets the same figures under today's date.
-        try FileManager.default.removeItem(atPath: site.node.data + "/history")
-        let recent = TrafficHistory(path: site.node.data + "/history")
-        recent.add(day, now: Int64(Date().timeIntervalSince1970) - 3600)
-        recent.save()
         let (process, url) = try await site.node.start()
         #expect(try await ReleasedSite.body(url + "/").contains(">\(day.answers) responses"))
         try await ReleasedSite.stop(process)

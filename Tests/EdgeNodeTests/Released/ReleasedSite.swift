@@ -6,7 +6,8 @@ import Testing
 
 @testable import NodeTestSupport
 
-/// A copy of a release's configuration and of one of its data folders, with today's program. No upstream is reachable.
+/// A copy of a release's configuration and of one of its data folders, with today's program at the release's date.
+/// No upstream is reachable.
 struct ReleasedSite {
     static let user = "alice:sample user password"
     static let token = "ci:edgenode_ee47c49497aed0ee185e6c9ca2c388ec306923ac1ae3d1b03aae26f37800991d"
@@ -22,6 +23,8 @@ struct ReleasedSite {
         let text = try release.read("etc/cluster.toml").replacing("/etc/edgenode", with: files)
         node.environment["EDGENODE_CONFIG"] = try node.folder.write(text, to: "cluster.toml")
         node.environment["EDGENODE_CLUSTER_LISTEN"] = clusterAddress
+        let shift = try await ClockShift.variables(for: try release.date, in: node.folder)
+        node.environment.merge(shift) { $1 }
         guard let data else { return }
         try FileManager.default.createDirectory(
             atPath: node.data, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
@@ -43,15 +46,6 @@ struct ReleasedSite {
     /// Deletes the index, so that the node must rebuild it from the catalog and the packs.
     func deleteIndex() throws {
         try FileManager.default.removeItem(atPath: node.data + "/store/index.sqlite")
-    }
-
-    /// Moves the times of all references in the index and the catalog.
-    func shiftReferences(byMilliseconds shift: Int64) throws {
-        for name in ["index.sqlite", "catalog"] {
-            try database(name).run(
-                "UPDATE refs SET learned = learned + ?, checked = checked + ?", .integer(shift),
-                .integer(shift))
-        }
     }
 
     /// Opens a database of the store. The node must not run.

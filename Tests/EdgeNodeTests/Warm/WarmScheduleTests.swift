@@ -5,6 +5,7 @@ import HTTPFront
 import NIOCore
 import NodeConfig
 import Prefetch
+import ServerTesting
 import Support
 import Synchronization
 import Testing
@@ -37,7 +38,7 @@ struct WarmScheduleTests {
     }
 
     /// 22:00 on a Wednesday.
-    private static let start = Date(timeIntervalSince1970: 1_800_000_000)
+    private static let start = FakeTime.date
 
     /// What a clock shows that is put back by an hour five hours later.
     private static func clock(_ date: Date) -> WeekTime {

@@ -1,6 +1,7 @@
 import FleetModel
 import Gossip
 import Problems
+import ServerTesting
 import Support
 import Testing
 
@@ -27,8 +28,9 @@ import Testing
         let key = try #require(NodeID(bytes: SHA256.hash(Array("till \(number)".utf8))))
         var state = ClientNodeState(key: key, name: "till-\(number)", presence: .on)
         state.version = "0.6.0"
-        state.sequence = 1_800_000_000_000
-        state.runners["till"] = ClientNodeState.Runner(RunStatus(.succeeded), id: 1_800_000_000, revision: 1)
+        state.sequence = UInt64(FakeTime.milliseconds)
+        state.runners["till"] = ClientNodeState.Runner(
+            RunStatus(.succeeded), id: UInt64(FakeTime.seconds), revision: 1)
         return state
     }
 

@@ -1,11 +1,12 @@
 import Gossip
+import ServerTesting
 import Support
 
 import struct FoundationEssentials.Date
 
 /// The three members whose words stand in Tests/Data/releases: their keys are one byte, repeated.
 struct ReleasedNodes {
-    static let time = Date(timeIntervalSince1970: 1_800_000_000)
+    static let time = FakeTime.date
 
     let root: NodeKey
     let secret: ClusterSecret

@@ -21,7 +21,7 @@ final class TestProcess: @unchecked Sendable {
         watch = CrashWatch(command: [program] + arguments)
         process.executableURL = URL(fileURLWithPath: program)
         process.arguments = arguments
-        process.environment = CrashWatch.reporting(environment)
+        process.environment = ClockShift.inheriting(CrashWatch.reporting(environment))
         process.standardOutput = output.pipe
         process.standardError = errors.pipe
         let stdin = Pipe()

@@ -193,7 +193,7 @@ struct Got: Sendable {
 
 /// A clock that a test sets.
 final class TestClock: Sendable {
-    private let time = Mutex<Int64>(1_800_000_000_000)
+    private let time = Mutex<Int64>(FakeTime.milliseconds)
 
     var storeClock: StoreClock { StoreClock { self.time.withLock { $0 } } }
     /// Since 1970.

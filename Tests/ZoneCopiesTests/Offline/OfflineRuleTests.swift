@@ -1,5 +1,6 @@
 import OCI
 import Problems
+import ServerTesting
 import StatusReport
 import Support
 import Testing
@@ -7,7 +8,7 @@ import ZoneCopies
 
 /// The holdings of the nodes a, b and c.
 private struct Site {
-    static let now: Int64 = 1_800_000_000_000
+    static let now = FakeTime.milliseconds
     static let tag = ContentUnit.tag(repository: "r.test/app", "v1")
     static let module = ContentUnit.module("m.test/a@v1.0.0")
 

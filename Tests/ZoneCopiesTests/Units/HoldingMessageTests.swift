@@ -1,5 +1,6 @@
 import Foundation
 import OCI
+import ServerTesting
 import StatusReport
 import Support
 import Testing
@@ -29,7 +30,7 @@ import ZoneCopies
         let rule = OfflineRule(
             contents, members: [.init(name: "a", isTrusted: true, mayHavePrivate: true)],
             defaultPlatform: Platform(os: "linux", architecture: "amd64"))
-        return rule.verdicts(at: 1_800_000_000_000).map(\.item)
+        return rule.verdicts(at: FakeTime.milliseconds).map(\.item)
     }
 
     @Test func theReleasedMessagesKeepTheirMeaning() throws {

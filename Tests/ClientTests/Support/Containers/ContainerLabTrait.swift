@@ -1,6 +1,8 @@
 import Foundation
 import Testing
 
+@testable import NodeTestSupport
+
 /// Gives a suite a `ContainerLab`, started once.
 struct ContainerLabTrait: SuiteTrait, TestScoping {
     func provideScope(
@@ -22,5 +24,6 @@ extension Trait where Self == ContainerLabTrait {
 /// All tests with container clients, one after the other: they share two daemons and the mirror's port.
 @Suite(
     "Container clients", .serialized, .enabled(if: geteuid() == 0, "network namespaces need root"),
+    .disabled(if: ClockShift.isAhead, "the clock is shifted, but the container clients ignore the shift"),
     .containerLab)
 enum ContainerTests {}

@@ -14,7 +14,7 @@ final class SimulatedWorld {
     var hasEnded = false
     private var random: SeededRandom
     /// Seconds since 1970.
-    private(set) var now: Int64 = 1_800_000_000
+    private(set) var now = FakeTime.seconds
     private(set) var instant = ContinuousClock.now
     private(set) var events: Set<SimulatedEvent> = []
     /// Counts the events, so that the simulation can tell when the fleet has settled.

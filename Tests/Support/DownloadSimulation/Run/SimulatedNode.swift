@@ -5,6 +5,7 @@ import Gossip
 import Logging
 import PeerExchange
 import PullThrough
+import ServerTesting
 import Support
 import Synchronization
 import Upstream
@@ -49,7 +50,9 @@ final class SimulatedNode: Sendable {
         let clock = world.clocks[number]
         let credentials = world.credentials[number]
         let logger = world.journal.logger(of: number)
-        let storeClock = StoreClock { [time = world.time] in 1_800_000_000_000 + Int64(time.milliseconds) }
+        let storeClock = StoreClock { [time = world.time] in
+            FakeTime.milliseconds + Int64(time.milliseconds)
+        }
         self.number = number
         self.world = world
         store = try await Self.openStore(of: number, in: directory, world, storeClock, logger)
