@@ -42,7 +42,7 @@ def paths_in_sources():
     paths = {route.path for route in declarations()}
     for text in sources.values():
         paths.update(re.findall(r'"(/api/v1/[\w/-]+)"', text))
-    backup = re.search(r"enum Call: String \{(.*?)static", sources["BackupResponder.swift"], re.DOTALL)[1]
+    backup = re.search(r"enum Call: String, CaseIterable \{(.*?)static", sources["BackupResponder.swift"], re.DOTALL)[1]
     paths.update(f"{API}admin/backup/{name}" for name in re.findall(r"\w+", backup) if name != "case")
     return paths - {API + "admin/"}
 

@@ -1,5 +1,5 @@
-import Bundles
 import OperatorAPI
+import StatusReport
 import Support
 
 /// A response line of the admin API that reports progress or a failure.

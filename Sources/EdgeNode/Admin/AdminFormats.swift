@@ -1,8 +1,8 @@
-import Bundles
 import FoundationEssentials
 import HTTPFront
 import NIOCore
 import OperatorAPI
+import StatusReport
 import Support
 
 extension OperatorRoute {

@@ -1,4 +1,3 @@
-import FleetSite
 import FoundationEssentials
 import NodeCluster
 import OperatorAPI
@@ -7,12 +6,11 @@ import OperatorAPI
 enum AdminHandlers {
     /// - Parameter cluster: nil if the node is not in a cluster.
     static func node(
-        cluster: (any ClusterAdministration)?, peers: PeersReport?, runners: RunnerService?,
+        cluster: (any ClusterAdministration)?, peers: PeersReport?,
         reload: @escaping AdminResponder.Reload
     ) -> [OperatorHandler] {
         [
             AdminProtocol.reload.handler { _, _ in try await reload() },
-            AdminProtocol.runner.handler { request, _ in try await runners?.handle(request) },
             AdminProtocol.peers.handler { _, _ in .init(cluster: await peers?.summary()) },
             AdminProtocol.probePeers.handler { _, _ in await cluster?.tryPeers() ?? [] },
             AdminProtocol.applyRevocations.handler { _, _ in
@@ -52,17 +50,6 @@ enum AdminHandlers {
             AdminProtocol.collect.handler { request, _ in
                 try await store.collect(purges: request.purge == true)
             },
-            AdminProtocol.undelete.handler { request, _ in try await store.undelete(request) },
-            AdminProtocol.retention.handler { request, _ in try await store.applyRetention(request) },
-            AdminProtocol.importing.handler { request, caller in
-                try await store.importing(request, AdminEvent.writing(to: caller.progress))
-            },
-            AdminProtocol.planExport.handler { request, _ in try await store.planExport(request) },
-            AdminProtocol.export.handler { request, _ in
-                let (byteCount, body) = try await store.export(request)
-                return (byteCount, body)
-            },
-            AdminProtocol.inventory.handler { _, _ in (nil, try await store.inventory()) },
         ]
     }
 }

@@ -1,6 +1,3 @@
-import Bundles
-import FleetModel
-import FleetSite
 import FoundationEssentials
 import HTTPFront
 import Holds
@@ -8,8 +5,6 @@ import NodeCluster
 import NodeConfig
 import OperatorAPI
 import ProxyFront
-import Replication
-import Retention
 import StatusModel
 import Support
 
@@ -98,14 +93,6 @@ extension AdminProtocol {
     static let upstreams = OperatorRoute<BypassMonitor.Query, BypassMonitor.Reply>(
         admin: "upstreams", request: .arguments, response: .line, audit: .changesNothing)
 
-    static let runner = OperatorRoute<RunnerService.Request, RunnerService.Reply?>(
-        admin: "runner", request: .arguments, response: .optionalField("runner"),
-        audit: .record(.rollout) { request, reply, user in
-            guard reply?.changed == true else { return nil }
-            let details = request.status.map { [$0.state.rawValue] } ?? []
-            return AuditNote(request.name, "runner \(request.action.rawValue)", by: user, details: details)
-        })
-
     static let peers = OperatorRoute<NoArguments, PeerList>(
         admin: "peers", request: .arguments, response: .line, audit: .changesNothing)
 
@@ -177,30 +164,6 @@ extension AdminProtocol {
                 "store", request.purge == true ? "gc --purge" : "gc", by: user,
                 details: ["freed \(summary.freedBytes) bytes"])
         })
-
-    static let undelete = OperatorRoute<UndeleteRequest, UndeleteReport>(
-        admin: "undelete", request: .arguments, response: .progressAndField("undeleted"),
-        audit: .recordedByStore(.push))
-
-    /// The retention policies record each name that they delete.
-    static let retention = OperatorRoute<RetentionRequest, RetentionReport>(
-        admin: "retention", request: .arguments, response: .progressAndField("retention"),
-        audit: .record(.admin) { request, _, user in
-            request.forget.map { AuditNote($0, "retention --forget", by: user) }
-        })
-
-    static let importing = OperatorRoute<ImportRequest, ImportSummary>(
-        admin: "import", request: .arguments, response: .progressAndField("imported"),
-        audit: .recordedByStore(.import))
-
-    static let planExport = OperatorRoute<ExportRequest, ExportSummary>(
-        admin: "export-plan", request: .arguments, response: .field("exportPlan"), audit: .changesNothing)
-
-    static let export = OperatorRoute<ExportRequest, File>(
-        admin: "export", request: .arguments, response: .file, audit: .changesNothing)
-
-    static let inventory = OperatorRoute<NoArguments, File>(
-        admin: "inventory", request: .arguments, response: .file, audit: .changesNothing)
 
     /// - Throws: `CommandFailure.usage` for an invalid pattern.
     static func checkPattern(_ request: PatternRequest) throws {

@@ -1,5 +1,4 @@
 import Access
-import FleetSite
 import HTTPFront
 import NodeCluster
 import NodeConfig
@@ -13,31 +12,34 @@ import PullThrough
 /// another user of the machine meets at most the first two.
 package struct AdminResponder: Responder {
     private let token: [UInt8]
-    private let backup: BackupResponder?
+    private let streams: [String: Stream]
     private let calls: Router
 
     /// Makes the node reload its configuration.
     package typealias Reload = @Sendable () async throws -> ReloadReport
+    /// Performs a call whose request and response are binary and unlimited in size. Returns the body of the response.
+    package typealias Stream = @Sendable (Request) async throws -> any BodyProducer
 
     /// - Parameters:
     ///   - cluster: nil if the node is not in a cluster.
+    ///   - streams: the binary calls, by their paths.
     ///   - others: the calls that other components perform.
     package init(
         administration: any StoreAdministration, token: String, audit: any AuditLog,
         cluster: (any ClusterAdministration)? = nil, peers: PeersReport? = nil,
-        backup: BackupResponder? = nil, runners: RunnerService? = nil, others: [OperatorHandler] = [],
+        streams: [String: Stream] = [:], others: [OperatorHandler] = [],
         reload: @escaping Reload = { ReloadReport() }
     ) {
         self.token = Array("Bearer \(token)".utf8)
-        self.backup = backup
+        self.streams = streams
         let handlers =
-            AdminHandlers.node(cluster: cluster, peers: peers, runners: runners, reload: reload)
+            AdminHandlers.node(cluster: cluster, peers: peers, reload: reload)
             + AdminHandlers.store(administration) + others
         calls = Router(OperatorDispatcher.routes(handlers, access: AuthenticatedCommand(), audit: audit))
     }
 
     package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool {
-        backup?.call(at: target) != nil
+        streams[target] != nil
     }
 
     package func respond(to request: Request) -> Answer {
@@ -55,10 +57,10 @@ package struct AdminResponder: Responder {
                     "The admin token from the node's run file is missing or invalid; use the edgenode command.",
                     headers: ["WWW-Authenticate": "Bearer realm=\"edgenode\""]))
         }
-        if let backup, let call = backup.call(at: request.target) {
+        if let stream = streams[request.target] {
             return .later {
                 request.upload?.admit()
-                do { return .file(try await backup.answer(call, request)) } catch {
+                do { return .file(try await stream(request)) } catch {
                     return .adminFailure(error)
                 }
             }

@@ -1,4 +1,3 @@
-import Bundles
 import FoundationEssentials
 import Gossip
 import HTTPFront
@@ -6,8 +5,7 @@ import Holds
 import NodeCluster
 import NodeConfig
 import OperatorAPI
-import Replication
-import Retention
+import StatusReport
 import Support
 
 /// The calls of the admin API.
@@ -75,37 +73,7 @@ extension NodeClient: StoreAdministration {
         try await call(AdminProtocol.checkIndex, .init())
     }
 
-    package func applyRetention(_ request: RetentionRequest) async throws -> RetentionReport {
-        try await call(AdminProtocol.retention, request)
-    }
-
-    package func undelete(_ request: UndeleteRequest) async throws -> UndeleteReport {
-        try await call(AdminProtocol.undelete, request)
-    }
-
     package func collect(purges: Bool) async throws -> CollectSummary {
         try await call(AdminProtocol.collect, .init(purge: purges))
-    }
-
-    package func importing(
-        _ request: ImportRequest, _ progress: @escaping @Sendable (WorkProgress) -> Void
-    ) async throws -> ImportSummary {
-        try await call(AdminProtocol.importing, request, progress: AdminEvent.reading(into: progress))
-    }
-
-    package func planExport(_ request: ExportRequest) async throws -> ExportSummary {
-        try await call(AdminProtocol.planExport, request)
-    }
-
-    package func export(_ request: ExportRequest) async throws -> (byteCount: Int64, body: any BodyProducer) {
-        let (byteCount, body) = try await call(AdminProtocol.export, request)
-        guard let byteCount else {
-            throw CommandFailure(.software, "the node did not report the size of the bundle")
-        }
-        return (byteCount, body)
-    }
-
-    package func inventory() async throws -> any BodyProducer {
-        try await call(AdminProtocol.inventory, .init()).body
     }
 }

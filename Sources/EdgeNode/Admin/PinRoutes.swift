@@ -63,7 +63,7 @@ enum PinRoutes {
         let holds = try await store.holds() ?? []
         var visible: Set<String> = []
         for pin in Set(pins + holds.map(\.pin)) {
-            let reference = try? await store.hosting.content.store.peekReference(ReferenceName(pin))
+            let reference = try? await store.store.peekReference(ReferenceName(pin))
             let isPrivate = reference.map { $0.access != .public } ?? false
             if await viewer.sees(name: pin, isPrivate: isPrivate) { visible.insert(pin) }
         }

@@ -1,6 +1,3 @@
-import Glibc
-import NodeConfig
-
 /// A command that reads or writes the caller's files while it may have the store open. Under sudo it keeps root's access
 /// to files, which all other commands give up when they enter the data directory.
 protocol CallerFileCommand {
@@ -9,20 +6,4 @@ protocol CallerFileCommand {
 
 extension CallerFileCommand {
     var needsCallerAccess: Bool { true }
-}
-
-extension ImportCommand: CallerFileCommand {}
-extension ExportCommand: CallerFileCommand {}
-extension InventoryCommand: CallerFileCommand {}
-extension RestoreCommand: CallerFileCommand {}
-
-extension BackupCommand: CallerFileCommand {
-    /// False for a directory of the node's user, which must stay usable for that user's own backups.
-    var needsCallerAccess: Bool {
-        var (backup, data) = (stat(), stat())
-        guard let directory = ConfigurationFile.salvage(options.config)?.node.dataDirectory,
-            stat(path, &backup) == 0, stat(directory, &data) == 0
-        else { return true }
-        return backup.st_uid != data.st_uid
-    }
 }

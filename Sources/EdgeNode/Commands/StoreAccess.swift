@@ -1,11 +1,7 @@
 import ArgumentParser
-import Backup
-import BucketStore
 import ChunkStore
 import ContentAdmin
 import Gossip
-import Hosting
-import HostingConfig  // keep
 import Logging
 import NodeCluster
 import NodeConfig
@@ -16,10 +12,18 @@ import PullThrough
 import Selectors
 import StatusReport
 import Support
-import Webhooks
 
 /// Accesses the store through the running node, or directly if none is running.
 enum StoreAccess {
+    /// A store that a command has opened, because no node is running.
+    struct OpenStore: Sendable {
+        let store: ChunkStore
+        let host: (any ContentHost)?
+        let pins: ManagedPins
+        let audit: any AuditLog
+        let logger: Logger
+    }
+
     /// Runs `body` with the configured store.
     ///
     /// A running node does the work itself. Only if none responds is the store opened in this process; its
@@ -29,15 +33,7 @@ enum StoreAccess {
     ) async throws -> Result {
         try await dispatch(
             configuration, running: { try await body($0) },
-            offline: { hosting, pins, audit, logger in
-                let administration = LocalAdministration(hosting, pins: pins) {
-                    try await ImportExport.offline(
-                        configuration, store: hosting.content.store,
-                        key: try DataDirectory(configuration.node.dataDirectory).loadOrCreateKey(),
-                        audit: audit, logger: logger)
-                }
-                return try await body(administration)
-            })
+            offline: { try await body(LocalAdministration($0.store, host: $0.host, pins: $0.pins)) })
     }
 
     /// Runs `body` with the contents of the configured store, in the same way as `withStore`.
@@ -47,29 +43,19 @@ enum StoreAccess {
         let names = try PinPattern(configuration)
         return try await dispatch(
             configuration, running: { try await body($0) },
-            offline: { hosting, pins, audit, _ in
-                try await body(StoreContents(hosting, pins: pins, names: names, audit: audit))
+            offline: {
+                try await body(
+                    StoreContents($0.store, host: $0.host, pins: $0.pins, names: names, audit: $0.audit))
             })
     }
 
-    /// Runs `body` with the configured store for a backup or a restore, in the same way as `withStore`.
-    /// - Parameter identity: the `NodeFiles` that `body` will install if no node is running.
-    static func withBackupNode<Result>(
-        _ configuration: NodeConfiguration, isForRestore: Bool = false,
-        restoring identity: [String: [UInt8]]? = nil, _ body: (any BackupNode) async throws -> Result
-    ) async throws -> Result {
-        try await dispatch(
-            configuration, isForRestore: isForRestore, restoring: identity, running: { try await body($0) },
-            offline: { hosting, pins, audit, _ in
-                try await body(LocalBackupNode(hosting, pins: pins, audit: audit))
-            })
-    }
-
-    private static func dispatch<Result>(
+    /// Calls `running` if a node responds, and otherwise `offline`.
+    /// - Parameter files: the `NodeFiles` that `offline` will install.
+    static func dispatch<Result>(
         _ configuration: NodeConfiguration, isForRestore: Bool = false,
         restoring files: [String: [UInt8]]? = nil,
         running: (NodeClient) async throws -> Result,
-        offline: (HostingService, ManagedPins, any AuditLog, Logger) async throws -> Result
+        offline: (OpenStore) async throws -> Result
     ) async throws -> Result {
         let folder = DataDirectory(configuration.node.dataDirectory)
         if let file = try RunFile.read(from: folder.runFile) {
@@ -83,13 +69,6 @@ enum StoreAccess {
         try folder.enter()
         try folder.createAuditFolder(configuration.audit)
         let logger = LogOutput(LogSettings(format: .human, level: .warning), environment: [:]).logger("store")
-        let identity =
-            try files.flatMap { try BucketIdentity.load(configuration, restoring: $0) }
-            ?? BucketIdentity.load(configuration, from: folder)
-        let bucket = try BucketConnection(
-            configuration.bucket.location, configuration, identity: identity, logger: logger,
-            version: Version.text)
-        defer { withExtendedLifetime(bucket) {} }
         let auditFile = try FileAuditLog.open(configuration, folder, logger: logger)
         defer { auditFile?.close() }
         let store: ChunkStore
@@ -106,15 +85,14 @@ enum StoreAccess {
             let audit: any AuditLog = auditFile ?? NoAuditLog()
             let coordinator = FetchCoordinator(
                 store: store, metrics: Metrics().content, audit: audit, logger: logger)
-            let hosting = try await HostingService(
-                configuration.hostedTables(of: (try? IdentityFiles(folder).loadKey())?.id),
-                bucket: bucket?.store, coordinator: coordinator, audit: audit,
-                logger: logger)
-            hosting.content.setClusterMember(configuration.isClusterMember)
-            // The node delivers the events at its next start.
-            WebhookService.observing(hosting.content, configuration, logger: logger)
+            let host = try await Features.openHost(
+                HostEnvironment(
+                    configuration: configuration, coordinator: coordinator, audit: audit,
+                    restoredIdentity: files, logger: { _ in logger }))
+            defer { withExtendedLifetime(host) {} }
             let pins = ManagedPins(store, file: folder.managedPins, logger: logger)
-            let result = try await offline(hosting, pins, audit, logger)
+            let result = try await offline(
+                OpenStore(store: store, host: host, pins: pins, audit: audit, logger: logger))
             await store.close()
             return result
         } catch {

@@ -74,8 +74,8 @@ package final class ConfigurationReloader: Sendable {
         server.replace(tunnels: parts.tunnels(to: responder))
     }
 
-    func controlResponder() throws(CommandFailure) -> any Responder {
-        let routes = try parts.controlRoutes { [weak self] in
+    func controlResponder() -> any Responder {
+        let routes = parts.controlRoutes { [weak self] in
             guard let self else { throw CommandFailure(.unavailable, "the node is stopping") }
             return try await reload()
         }
@@ -158,7 +158,7 @@ package final class ConfigurationReloader: Sendable {
             try await self.showCertificate(of: configuration, fronts.server)
         }
         logger.problems.set([], for: Self.secretSource)
-        try replace(fronts)
+        replace(fronts)
         fronts.server.limitConnections(by: configuration.frontConfiguration.limits)
     }
 
@@ -186,7 +186,7 @@ package final class ConfigurationReloader: Sendable {
             let next = self.withLearnedNames(last)
             guard next.inherited != last.inherited, let fronts = self.fronts.withLock({ $0 }) else { return }
             try await self.parts.renewNames(next)
-            try self.replace(fronts)
+            self.replace(fronts)
             self.logger.info("applied updated registry and module names from parents and peers")
         }
     }
@@ -199,9 +199,9 @@ package final class ConfigurationReloader: Sendable {
 
     /// Replaces the responders. This also drops the servers' cached responses and the request targets that
     /// the previous responders parsed.
-    private func replace(_ fronts: Servers) throws {
+    private func replace(_ fronts: Servers) {
         replaceResponders(of: fronts.server)
-        fronts.control.replace(try controlResponder())
+        fronts.control.replace(controlResponder())
         fronts.warming.apply(parts.warmingEnvironment)
         parts.persistent.events.send(.listenerChanged)
         changes.update { $0 += 1 }

@@ -1,8 +1,8 @@
+import ContentAdmin
 import DeltaTransfer
 import GoProxyCore
 import Gossip
 import Holds
-import Hosting
 import Logging
 import NodeCluster
 import NodeConfig
@@ -15,9 +15,7 @@ import StatusReport
 import Support
 
 /// Content that has no upstream, as the cache sees it. Hosting provides it.
-package protocol ContentHost: AnyObject, Sendable {
-    var service: HostingService { get }  // SEAM(admin)
-
+package protocol ContentHost: AnyObject, HostedContentAdmin {
     /// Returns what handles pushes and hosted repositories under one configuration.
     /// - Parameter source: the upstream registries.
     func imageHost(source: any RegistrySource, settings: RegistryServerSettings, logger: Logger)
@@ -39,8 +37,6 @@ package protocol ContentHost: AnyObject, Sendable {
 
     /// Whether no upstream could provide this blob again.
     func isOriginal(_ digest: Digest, names: [ReferenceName]) -> Bool
-    /// Describes what a corrupt original has cost. Empty if that content has been deleted since.
-    func events(ofCorrupt digest: Digest, reason: String, names: [ReferenceName]) async -> [Problem]
 
     /// The checks that the status lists beside those of the upstreams.
     var checks: [NodeStatus.Check] { get }
@@ -53,12 +49,17 @@ package struct HostEnvironment: Sendable {
     package let configuration: NodeConfiguration
     package let coordinator: FetchCoordinator
     package let audit: any AuditLog
-    /// Nil if the data directory has no key yet.
-    package let node: NodeID?
+    /// Nil in a command.
+    package var node: NodeID?
+    /// The `NodeFiles` that a restore will install as its last step.
+    package var restoredIdentity: [String: [UInt8]]?
     /// Nil in a command.
     package var deltas: DeltaService?
     /// Nil in a command, and outside a cluster.
     package var cluster: ClusterRuntime?
     /// Returns the logger with a label.
     package let logger: @Sendable (String) -> Logger
+
+    /// Whether a command has opened the store, because no node is running.
+    package var isCommand: Bool { node == nil }
 }

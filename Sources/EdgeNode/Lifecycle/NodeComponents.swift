@@ -1,6 +1,5 @@
 import Access
 import AutoTLS
-import Backup
 import Bandwidth
 import ChunkStore
 import ClientConfig
@@ -249,7 +248,7 @@ package final class NodeComponents: Sendable {
 
     var warmingEnvironment: ScheduledWarming.Environment {
         let current = serving.withLock { $0 }
-        return (current.configuration, current.parser, current.content, current.pinStore)
+        return (current.configuration, current.parser, current.content, current.administration)
     }
 
     var bypasses: BypassMonitor { serving.withLock { $0.upstreams.bypasses } }
@@ -259,19 +258,17 @@ package final class NodeComponents: Sendable {
     }
 
     /// Returns the routes of the listener for the node's own commands.
-    func controlRoutes(reload: @escaping AdminResponder.Reload) throws(CommandFailure) -> [Router.Route] {
+    func controlRoutes(reload: @escaping AdminResponder.Reload) -> [Router.Route] {
         let current = serving.withLock { $0 }
         let added = NodeRoutes(of: parts, for: current)
         return current.routes(status, adding: added) + [
             Router.Route(
                 .prefix(AdminProtocol.prefix), about: "administration",
                 AdminResponder(
-                    administration: try current.administration(added.fleet),
+                    administration: current.administration,
                     token: persistent.commandSecret, audit: persistent.audit, cluster: persistent.cluster,
                     peers: current.peersReport,
-                    backup: BackupResponder(
-                        LocalBackupNode(persistent.hosting, pins: persistent.pins, audit: persistent.audit)),
-                    runners: added.fleet?.site.runners,  // SEAM(admin)
+                    streams: added.adminStreams,
                     others: [persistent.diagnostics.adminHandler, upstreamsHandler] + added.adminCalls
                         + AdminHandlers.clientNodes(
                             persistent.clientAuthority, reported: added.clientNodes),

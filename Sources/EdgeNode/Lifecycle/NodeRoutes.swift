@@ -1,6 +1,5 @@
 import ClientAdmission
 import ClientConfig
-import FleetHeadOffice
 import HTTPFront
 import OperatorAPI
 import PeerExchange
@@ -9,6 +8,9 @@ import StatusUI
 /// What the parts of a node add to the routes of one configuration.
 package struct NodeRoutes {
     package typealias Wrapper = ([Router.Route]) -> [Router.Route]
+
+    /// All parts of the node, so that one can find what a higher layer provides.
+    package let parts: [any NodePart]
 
     /// The routes for browsers and monitoring, which accept the cookie of a single sign-on as a login.
     package var pages: [Router.Route] = []
@@ -21,6 +23,8 @@ package struct NodeRoutes {
     package var memberRoutes: [Router.Route] = []
     /// The calls that only the node's own commands may make.
     package var adminCalls: [OperatorHandler] = []
+    /// Those of them with binary bodies of any size, by their paths.
+    package var adminStreams: [String: AdminResponder.Stream] = [:]
 
     /// Wraps the routes for images and modules.
     package var wrapContent: Wrapper = { $0 }
@@ -40,9 +44,9 @@ package struct NodeRoutes {
 
     /// What the status page and the metrics show besides the status.
     package var pageSources = PageSources()
-    var fleet: FleetService?  // SEAM(admin)
 
     init(of parts: [any NodePart], for serving: ServingComponents) {
+        self.parts = parts
         pageSources = PageSources(serving.configuration, serving.persistent)
         for part in parts { part.addRoutes(to: &self, for: serving) }
     }

@@ -8,7 +8,6 @@ import ContentPolicy
 import DeltaTransfer
 import FleetPack
 import Gossip
-import Hosting
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
@@ -61,7 +60,6 @@ package struct PersistentComponents: Sendable {
     /// Nil on a client node, whose store is no part of its site.
     let survey: SiteSurvey?
 
-    var hosting: HostingService { host!.service }  // SEAM(admin)
     var store: ChunkStore { coordinator.store }
     var sharedNames: SharedNames { .all(hosted: host?.sharedNames) }
     /// The prefix of the node's key, by which other nodes identify it.

@@ -32,7 +32,7 @@ package struct RunningNode: Sendable {
         }
         for part in parts.parts { await part.prepareToServe() }
         let control = try await listen(
-            controlSettings, try reloader.controlResponder(), metrics: HTTPServerMetrics(), accessLog: nil,
+            controlSettings, reloader.controlResponder(), metrics: HTTPServerMetrics(), accessLog: nil,
             owner: owner)
         // A response takes about as much CPU time as 10 kB of a body.
         parts.persistent.store.yieldToClients { [front = parts.metrics.front] in

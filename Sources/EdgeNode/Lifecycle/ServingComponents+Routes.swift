@@ -66,13 +66,14 @@ extension ServingComponents {
     private var operatorHandlers: [OperatorHandler] {
         let access = clients.accessControls.access
         let contents = StoreContents(
-            persistent.hosting, pins: persistent.pins, names: parser, audit: persistent.audit,
+            persistent.store, host: persistent.host, pins: persistent.pins, names: parser,
+            audit: persistent.audit,
             knowledge: diagnostics)
         let source =
             persistent.survey.map(SiteContents.Source.survey) ?? .siteNode(SiteNodeContents(transport))
         let site = SiteContents(source, coordinator: persistent.coordinator, names: parser)
         return ContentRoutes.handlers(contents, site: site, access: access)
-            + PinRoutes.handlers(pinStore, peers: peersReport, access: access)
+            + PinRoutes.handlers(administration, peers: peersReport, access: access)
     }
 
     private var identity: IdentityResponder? {

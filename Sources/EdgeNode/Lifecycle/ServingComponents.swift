@@ -7,7 +7,6 @@ import ClientJoin
 import ContentAdmin
 import ContentPolicy
 import DeltaTransfer
-import FleetHeadOffice
 import GoGit
 import GoProxyCore
 import Gossip
@@ -154,10 +153,8 @@ package struct ServingComponents: Sendable {
         }
     }
 
-    var pinStore: LocalAdministration {
-        LocalAdministration(persistent.hosting, pins: persistent.pins) {
-            throw CommandFailure(.software, "this route neither imports nor exports")
-        }
+    var administration: LocalAdministration {
+        LocalAdministration(persistent.store, host: persistent.host, pins: persistent.pins)
     }
 
     /// Nil unless a policy rule has requirements.
@@ -204,20 +201,5 @@ package struct ServingComponents: Sendable {
         return NameGate(
             responder, for: content, table: configuration.inherited, checker: persistent.names,
             coordinator: persistent.coordinator)
-    }
-
-    /// Returns the store administration that the node's own commands use.
-    func administration(_ fleet: FleetService?) throws(CommandFailure) -> LocalAdministration {
-        var transfers = try ImportExport(
-            configuration, store: persistent.store, sums: sums, unverified: modules.unverified,
-            deltas: persistent.deltas, key: persistent.nodeKey, audit: persistent.audit,
-            logger: persistent.output.logger("import"))
-        transfers.applyImport = {
-            [policy = persistent.contentPolicy, isEnabled = configuration.vulndb.enabled] in
-            await policy.applyImport(usesDatabase: isEnabled)
-        }
-        return LocalAdministration(persistent.hosting, pins: persistent.pins, fleet: fleet) {
-            [transfers] in transfers
-        }
     }
 }

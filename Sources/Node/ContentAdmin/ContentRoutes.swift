@@ -1,7 +1,6 @@
 import Access
 import HTTPFront
 import OperatorAPI
-import Replication
 import StatusReport
 import Support
 
@@ -52,7 +51,7 @@ package enum ContentRoutes {
     ])
 
     private static let failures = FailureFormat.text(
-        [.usage: 400, .noPermission: 403], types: [(HostingRefusal.self, 403)]
+        [.usage: 400, .noPermission: 403], types: [(RemovalRefusal.self, 403)]
     ).distinguishing([400, 403])
 
     package static func handlers(_ contents: StoreContents, site: SiteContents, access: AccessRules)

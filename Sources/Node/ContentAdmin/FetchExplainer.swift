@@ -1,4 +1,3 @@
-import BucketStore
 import ChunkStore
 import FetchPlanning
 import GoModule
@@ -91,7 +90,7 @@ struct FetchExplainer {
     private func order(_ members: [SourceEstimate], hasBucket: Bool, size: Int64?) -> [SourceSummary] {
         let (meter, size) = (catalog.meter, max(0, size ?? SourceCatalog.typicalSize))
         let servers = upstreams.map { meter.estimate(ofServer: $0, .upstream) }
-        let bucket = hasBucket ? [meter.estimate(ofServer: BucketSource.name, .bucket)] : []
+        let bucket = hasBucket ? [meter.estimate(ofServer: SourceCatalog.bucketName, .bucket)] : []
         let holders = meter.ranking.rank(members, for: size).prefix(Self.holderLimit)
         // Only the first upstream is ranked. The others follow in their configured order.
         return catalog.order(of: holders + bucket + servers.prefix(1), for: size)

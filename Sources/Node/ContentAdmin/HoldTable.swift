@@ -1,23 +1,22 @@
 import Holds
 import Prefetch
 import ProxyFront
-import Replication
 import Support
 
 /// The holds that apply to a node: those on its store, and those of all nodes and sites on hosted content.
 package struct HoldTable: Sendable {
     private let local: ManagedPins
-    private let content: ReplicatedContent
+    private let host: (any HostedContentAdmin)?
 
-    package init(_ local: ManagedPins, _ content: ReplicatedContent) {
+    package init(_ local: ManagedPins, _ host: (any HostedContentAdmin)?) {
         self.local = local
-        self.content = content
+        self.host = host
     }
 
     /// Returns this node's pins and all nodes' pins of hosted content. The node's internal pins are omitted, since
     /// operators must not remove them.
     package func pins() async throws -> [String] {
-        content.pins.union(try await local.store.pins()).subtracting(GoModuleResponder.ownPins).sorted()
+        (host?.pins ?? []).union(try await local.store.pins()).subtracting(GoModuleResponder.ownPins).sorted()
     }
 
     /// Returns the holds whose pins `isWanted` accepts, one for each pin and owner.
@@ -27,14 +26,14 @@ package struct HoldTable: Sendable {
         }
         // The hosted log does not say which of the operator's pins warming has made.
         let known = Set(own.filter(\.owner.isUnpinnable).map(\.pin))
-        let shared = content.holds(where: isWanted).filter {
+        let shared = (host?.holds(where: isWanted) ?? []).filter {
             $0.owner != .operator || !known.contains($0.pin)
         }
         return (own + shared).merged()
     }
 
     package func pin(_ pattern: String) async throws {
-        try await content.pin(pattern)
+        try await host?.pin(pattern)
         try await local.pin(pattern)
     }
 
@@ -42,7 +41,7 @@ package struct HoldTable: Sendable {
     /// - Throws: `CommandFailure.incomplete` if the pin has only other owners.
     package func unpin(_ pattern: String) async throws -> Bool {
         let wasLocal = try await local.removeOperatorPins { Set($0).intersection([pattern]) }
-        if try await content.unpin(pattern) || wasLocal { return true }
+        if try await host?.unpin(pattern) == true || wasLocal { return true }
         let others = try await holds { $0 == pattern }
         guard !others.isEmpty else { return false }
         throw CommandFailure(.incomplete, "cannot unpin \(pattern) because it is \(Holder.explain(others))")

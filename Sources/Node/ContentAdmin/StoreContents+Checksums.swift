@@ -10,9 +10,7 @@ extension StoreContents {
     func removeWithChecksums(_ subject: ContentTarget, client: String?, user: String?) async throws
         -> RemovalReport?
     {
-        guard case .version(let module) = subject,
-            hosting.content.hosted.read({ $0.module("\(module)") == nil })
-        else {
+        guard case .version(let module) = subject, host?.isPublished(module) != true else {
             throw CommandFailure(
                 .usage,
                 "only a cached module@version has a checksum to forget; a published version never changes")

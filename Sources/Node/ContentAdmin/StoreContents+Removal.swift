@@ -2,12 +2,9 @@ import Access
 import ChunkStore
 import GoModule
 import Holds
-import HostedLog
-import Hosting
 import OCI
 import PullThrough
 import RegistryCore
-import Replication
 import StatusReport
 import Support
 
@@ -41,9 +38,9 @@ extension StoreContents {
         }
         var report: RemovalReport?
         var action = AuditEvent.Action.remove
-        if let removal = HostedRemoval(subject, in: hosting.content) {
+        if let host, host.hostsImage(subject) {
             try await authorize(.delete, subject.resource)
-            report = mode == .confirmed ? try await removal.delete(by: user) : try await removal.preview()
+            report = try await host.deleteImage(subject, isDryRun: mode != .confirmed, by: user)
             try Self.checkConfirmation(of: report, subject, mode)
             action = .delete
         } else {
@@ -73,7 +70,7 @@ extension StoreContents {
     private func removeStored(_ subject: ContentTarget, _ mode: RemovalMode, user: String?) async throws
         -> RemovalReport?
     {
-        let published = await publishedVersions(of: subject)
+        let published = await host?.publishedVersions(of: subject) ?? []
         let plan = try await ContentRemoval.plan(subject, in: store)
         let pushes = try await queuedPushes(of: subject, plan)
         var report = plan.report
@@ -85,22 +82,16 @@ extension StoreContents {
             (report.cancelledPushes, report.needsConfirmation) = (pushes.map(\.description), true)
         }
         // The pins of other nodes count too, even if this node lacks the files.
-        for key in published.map(HostedKey.module) {
-            let hosted = hosting.content.hosted
-            let patterns = try await hosted.localPins(of: key.group) + hosted.read { $0.pins(of: key.group) }
-            let pins = PinSet(patterns).pins(of: key)
+        for version in published {
+            let pins = try await host?.pins(ofPublished: version) ?? []
             report.pins += pins.filter { !report.pins.contains($0) }
-            if !pins.isEmpty, !report.pinned.contains("\(key)") { report.pinned.append("\(key)") }
+            if !pins.isEmpty, !report.pinned.contains(version) { report.pinned.append(version) }
         }
         try Self.checkConfirmation(of: report, subject, mode)
         guard report.pins.isEmpty, mode != .dryRun else { return report }
 
-        for key in published.map(HostedKey.module) {
-            try await hosting.content.delete(in: key.group, by: user) {
-                $0.exists(key) ? $0.deleting(key) : []
-            }
-        }
-        try await hosting.uploads.backlog.cancel(pushes, in: store)
+        for version in published { try await host?.deletePublished(version, by: user) }
+        try await host?.cancel(pushes)
         let freed = try await plan.apply(to: store)
         knowledge?.noteRemoval(of: plan.names)
         // The deletion of a published version has moved its files to the trash.
@@ -108,33 +99,15 @@ extension StoreContents {
         return report
     }
 
-    /// Returns the target's published module versions, including those that are stored only on peers.
-    private func publishedVersions(of subject: ContentTarget) async -> [String] {
-        let content = hosting.content
-        switch subject {
-        case .repository, .manifest: return []
-        case .version(let module):
-            await content.replicator.catchUp(on: HostedGroup(module))
-            return ["\(module)"].filter { version in content.hosted.read { $0.module(version) != nil } }
-        case .module(let path):
-            // All versions of a module have the same replicas.
-            await content.replicator.catchUp(on: .module("\(path.text)@v0.0.0"))
-            return content.hosted.read { state in
-                state.uses.groups.map(\.description).filter {
-                    $0.hasPrefix("\(path.text)@") && state.module($0) != nil
-                }
-            }.sorted()
-        }
-    }
-
     /// Returns the queued pushes of the target, and of the manifests that are removed with it.
     private func queuedPushes(of subject: ContentTarget, _ plan: ContentRemoval) async throws -> [PendingPush]
     {
+        guard let host else { return [] }
         switch subject {
         case .module, .version: return []
-        case .repository(let repository): return try await PushBacklog.pushes(to: repository, in: store)
+        case .repository(let repository): return try await host.queuedPushes(to: repository)
         case .manifest(let repository, let reference):
-            return try await PushBacklog.pushes(to: repository, in: store).filter { push in
+            return try await host.queuedPushes(to: repository).filter { push in
                 if case .tag = reference, push.reference == reference { return true }
                 return plan.removes(repository.referenceName(of: push.reference))
                     || plan.removes(repository.referenceName(of: push.digest))

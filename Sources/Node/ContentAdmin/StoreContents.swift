@@ -3,11 +3,9 @@ import ChunkStore
 import GoModule
 import HTTPFront
 import Holds
-import Hosting
 import OCI
 import Prefetch
 import PullThrough
-import Replication
 import Selectors
 import StatusReport
 import Support
@@ -34,7 +32,7 @@ package protocol ContentDiagnostics: Sendable {
 
 /// Accesses the content of a store that this process has open.
 package struct StoreContents: ContentsAccess {
-    let hosting: HostingService
+    let host: (any HostedContentAdmin)?
     let store: ChunkStore
     let holds: HoldTable
     private let names: PinPattern
@@ -43,12 +41,13 @@ package struct StoreContents: ContentsAccess {
 
     /// - Parameter knowledge: the diagnostics of a running node, if there is one.
     package init(
-        _ hosting: HostingService, pins: ManagedPins, names: PinPattern, audit: any AuditLog,
+        _ store: ChunkStore, host: (any HostedContentAdmin)?, pins: ManagedPins, names: PinPattern,
+        audit: any AuditLog,
         knowledge: (any ContentDiagnostics)? = nil
     ) {
-        self.hosting = hosting
-        store = hosting.content.store
-        holds = HoldTable(pins, hosting.content)
+        self.host = host
+        self.store = store
+        holds = HoldTable(pins, host)
         self.names = names
         self.audit = audit
         self.knowledge = knowledge
@@ -68,7 +67,7 @@ package struct StoreContents: ContentsAccess {
 
     /// Resolves a name. Hosted images keep their names even if their registry is no longer configured.
     func target(named name: String) async throws -> ContentTarget {
-        if let hosted = hosting.content.target(named: names.withoutHost(name)) { return hosted }
+        if let hosted = host?.target(named: names.withoutHost(name)) { return hosted }
         return try await names.cached(name, in: store)
     }
 
@@ -87,7 +86,7 @@ package struct StoreContents: ContentsAccess {
             )
         }
         await knowledge?.complete(&account, subject)
-        if account.digest == nil, let time = hosting.content.deletionTime(of: subject) {
+        if account.digest == nil, let time = host?.deletionTime(of: subject) {
             // Peers go on advertising deleted content for a while.
             (account.holders, account.partialHolders, account.fetches) = ([], nil, nil)
             if await viewer?.sees(subject.resource, isPrivate: true) ?? true { account.deleted = time }

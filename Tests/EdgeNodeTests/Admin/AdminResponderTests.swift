@@ -5,7 +5,7 @@ import Holds
 import NIOCore
 import PullThrough
 import Replication
-import Retention
+import StatusReport
 import Synchronization
 import Testing
 
@@ -24,7 +24,8 @@ struct AdminResponderTests {
     private let audit = RecordingAudit()
 
     private var responder: AdminResponder {
-        AdminResponder(administration: store, token: Self.token, audit: audit)
+        AdminResponder(
+            administration: store, token: Self.token, audit: audit, others: AdminHandlers.hosted(store))
     }
 
     private func request(
@@ -140,7 +141,7 @@ private final class RecordingAudit: AuditLog {
     func record(_ event: AuditEvent) { list.withLock { $0.append(event) } }
 }
 
-private final class RecordingAdministration: StoreAdministration {
+private final class RecordingAdministration: StoreAdministration, HostedAdministration {
     struct Fire: Error, CustomStringConvertible {
         var description: String { "the disk is on fire" }
     }

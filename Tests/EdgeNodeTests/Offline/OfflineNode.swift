@@ -9,7 +9,6 @@ import Hosting
 import HostingConfig
 import Logging
 import NodeConfig
-import Prefetch
 import PullThrough
 import StatusReport
 import Support
@@ -23,7 +22,7 @@ final class OfflineNode: Sendable {
     let store: ChunkStore
     let key: NodeKey
     let audit = AuditTrail()
-    private let administration: LocalAdministration
+    private let administration: LocalHostedAdministration
 
     init(
         _ settings: String = "", trusting keys: [NodeID] = [], capacity: Int64 = 0,
@@ -50,8 +49,7 @@ final class OfflineNode: Sendable {
             store: store, metrics: Metrics().content, audit: audit, logger: logger)
         let hosting = try await HostingService(
             configuration.hostedTables, coordinator: coordinator, audit: audit, logger: logger)
-        let pins = ManagedPins(store, file: folder.path + "/pins.json", logger: logger)
-        administration = LocalAdministration(hosting, pins: pins) {
+        administration = LocalHostedAdministration(hosting) {
             try await ImportExport.offline(configuration, store: store, key: key, audit: audit, logger: quiet)
         }
     }

@@ -18,6 +18,10 @@ extension FleetPart {
             JoinRequest.path, SiteProfile.path, PollRequest.path, NodeAdmission.path,
         ])
         routes.memberRoutes += memberRoutes
+        routes.adminCalls.append(
+            AdminProtocol.runner.handler { [runners = service.site.runners] request, _ in
+                try await runners.handle(request)
+            })
         routes.wrapContent = { [service] in NewMachineGate.guarding($0, service.site) }
         routes.wrapAll = { [service] routes in
             let observed = RefusalObserver.observing(routes, service)
@@ -39,7 +43,6 @@ extension FleetPart {
         routes.fallbackObserver = PullObserver.observingFallbacks(
             for: parts.clients, ignoring: BuiltInImage.repository)
         routes.pageSources.additions = statusAdditions
-        routes.fleet = service
     }
 
     private var statusAdditions: FleetAdditions {

@@ -1,6 +1,5 @@
 import ArgumentParser
 import Backup
-import FleetHeadOffice
 import FoundationEssentials
 import Glibc
 import NodeCluster
@@ -47,8 +46,7 @@ struct BackupCommand: AsyncParsableCommand {
     func run() async throws {
         let (configuration, file) = try options.load()
         try configuration.checkEnrollment()
-        let setup = try (try? SetupFile(beside: file))?.read()
-        let excluded = file.map { SetupFile.otherFiles(beside: $0) } ?? []
+        let (setup, excluded) = try Features.backupContributor?.configurationFiles(beside: file) ?? ([:], [])
         let files = NodeFiles(folder: DataDirectory(configuration.node.dataDirectory))
         // Snapshots of an empty store must not displace real ones.
         if access(files.folder.store, F_OK) != 0, errno == ENOENT {
@@ -73,7 +71,7 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     private func backUp(
-        _ configuration: NodeConfiguration, _ files: NodeFiles, setup: [UInt8]?,
+        _ configuration: NodeConfiguration, _ files: NodeFiles, setup: [String: [UInt8]],
         to repository: BackupRepository
     ) async throws {
         let line = ProgressLine()
@@ -83,9 +81,9 @@ struct BackupCommand: AsyncParsableCommand {
             return try await run.run(
                 at: Int64(Date.now.timeIntervalSince1970), verifiesAll: verify
             ) {
-                var saved = try RolloutBackup(dataDirectory: files.folder.path).read()
+                var saved = try Features.backupContributor?.stateFiles(in: files.folder) ?? [:]
                 saved.merge(try files.readAll()) { $1 }
-                saved[SetupFile.backupName] = setup
+                saved.merge(setup) { $1 }
                 return saved
             }
         }

@@ -114,7 +114,7 @@ struct ExportCommand: AsyncParsableCommand {
                 .usage, "refusing to write a bundle to a terminal; specify a file with --output")
         }
         let file = try FileOutput(output)
-        try await StoreAccess.withStore(configuration) { store in
+        try await StoreAccess.withHostedStore(configuration) { store in
             let asked = try await Self.adding(
                 lines.filter(\.isInferred), to: request, from: store, parser, warnings: &warnings)
             try strictness.report(warnings)
@@ -159,7 +159,7 @@ struct ExportCommand: AsyncParsableCommand {
 
     /// Adds the inferred images that can be exported, and warns about the others, as `warm` has skipped them too.
     private static func adding(
-        _ inferred: [SelectorFile.Line], to request: ExportRequest, from store: any StoreAdministration,
+        _ inferred: [SelectorFile.Line], to request: ExportRequest, from store: any HostedAdministration,
         _ parser: PinPattern, warnings: inout [String]
     ) async throws -> ExportRequest {
         var result = request
@@ -247,7 +247,7 @@ struct InventoryCommand: AsyncParsableCommand {
 
     func run() async throws {
         let file = try FileOutput(output)
-        try await StoreAccess.withStore(try options.load().configuration) { store in
+        try await StoreAccess.withHostedStore(try options.load().configuration) { store in
             try await file.write(try await store.inventory(), expecting: nil) { _ in }
         }
     }

@@ -55,7 +55,7 @@ struct ImportCommand: AsyncParsableCommand {
         let trusted = trust + configuration.import.trustedKeys.map(\.description)
         let source = try Self.resolved(path)
         let line = ProgressLine()
-        let summary = try await StoreAccess.withStore(configuration) { store in
+        let summary = try await StoreAccess.withHostedStore(configuration) { store in
             func importing(_ path: String) async throws -> ImportSummary {
                 let request = ImportRequest(path: path, name: name, isPublic: isPublic, trusted: trusted)
                 return try await store.importing(request) { progress in

@@ -1,9 +1,7 @@
 import ArgumentParser
 import Backup
-import FleetHeadOffice
 import FoundationEssentials
 import Glibc
-import Hosting
 import HostingConfig  // keep
 import NodeCluster
 import NodeConfig
@@ -111,7 +109,10 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     private func restore(_ snapshot: Snapshot, from repository: BackupRepository) async throws {
-        try await restoreSetup(of: snapshot, from: repository)
+        let restore = NodeRestore(
+            snapshot: snapshot, repository: repository, location: path, configurationFile: options.config,
+            replaceIdentity: replaceIdentity, noIdentity: noIdentity)
+        try await Features.backupContributor?.restoreConfiguration(restore)
         let (configuration, file) = try options.load()
         let target = NodeFiles(folder: DataDirectory(configuration.node.dataDirectory))
         let (line, queued) = (ProgressLine(), snapshot.index.queuedPushes)
@@ -163,24 +164,10 @@ struct RestoreCommand: AsyncParsableCommand {
                 if hasRecords || hasPeers { try checkAge(of: snapshot) }
                 if restoresQueue { try target.addLogins(from: files) }
             }
-            var restored: [String] = []
-            if RolloutBackup.isAmong(snapshot.files.keys) {
-                restored = try await restoreFleet(
-                    from: try await repository.files(of: snapshot), to: target.folder,
-                    hasKey: installsIdentity || key == savedKey, isRunning: isRunning)
-            }
-            notes += restored
-            if Self.isOfHeadOffice(snapshot), !isRunning, installsIdentity || key == savedKey {
-                // A pod with headOffice.restoreFrom repeats the restore at every start, which must not reopen recovery.
-                if installsIdentity || !restored.isEmpty {
-                    notes += try InventoryBackup(dataDirectory: target.folder.path)
-                        .markRestored(snapshotTime: snapshot.time)
-                } else {
-                    notes.append(
-                        "the node already has the snapshot's sites and rollouts; if it has lost later ones, start it "
-                            + "and run edgenode fleet recover")
-                }
-            }
+            let state = NodeRestore.Target(
+                folder: target.folder, isRunning: isRunning, installsIdentity: installsIdentity,
+                hasKey: installsIdentity || key == savedKey)
+            notes += try await Features.backupContributor?.restoreState(restore, to: state) ?? []
             if installsIdentity {
                 let previous = try target.installIdentity(from: files)
                 // A directory without a key has only the backup's content.
@@ -205,63 +192,6 @@ struct RestoreCommand: AsyncParsableCommand {
             summary,
             "restored snapshot \(snapshot.number) of \(isoTime(snapshot.time)): "
                 + "\(pluralize(summary.added, "name")) added, \(summary.present) already present")
-    }
-
-    /// A head office that has no site or rollout yet is recognized by its setup file, or by the key of its CA.
-    private static func isOfHeadOffice(_ snapshot: Snapshot) -> Bool {
-        let files = snapshot.files
-        return RolloutBackup.isAmong(files.keys) || files[SetupFile.backupName] != nil
-            || files["tls/ca.key"] != nil && files["site/enrollment.json"] == nil
-    }
-
-    /// Restores conf.d/setup.toml with the identity, or on the same node if it has lost its hosted registries. Otherwise
-    /// the file may have been removed to revoke its tokens.
-    private func restoreSetup(of snapshot: Snapshot, from repository: BackupRepository) async throws {
-        guard let digest = snapshot.files[SetupFile.backupName] else { return }
-        let (parsed, file) = try ConfigurationFile.load(options.config)
-        let data = DataDirectory(parsed.configuration.node.dataDirectory)
-        let key = try NodeFiles(folder: data).read(NodeFiles.key).map { Digest(of: $0) }
-        let getsIdentity = (replaceIdentity || key == nil) && !data.isInUse
-        let hasLostTables =
-            key == snapshot.files[NodeFiles.key] && parsed.configuration.registry.hosted.isEmpty
-        do {
-            let setup = try SetupFile(beside: file)
-            if let current = try setup.read() {
-                if Digest(of: current) == digest { return }
-                throw CommandFailure(.cannotCreate, "\(setup.path) differs, and is kept")
-            }
-            guard !noIdentity, getsIdentity || hasLostTables else {
-                throw CommandFailure(.usage, "it is restored with the node's identity")
-            }
-            try setup.create(try await repository.files(of: snapshot)[SetupFile.backupName] ?? [])
-            Terminal.printError("note: restored \(setup.path)" + (data.isInUse ? "; restart the node" : ""))
-        } catch let failure as CommandFailure {
-            let blob = "\(digest)".replacing(":", with: "/")
-            Terminal.printError(
-                "warning: \(SetupFile.backupName) was not restored: \(failure)\nthe saved file is \(path)/blobs/\(blob)"
-            )
-        }
-    }
-
-    /// Returns a note for each part that the data directory lacked.
-    private func restoreFleet(
-        from files: [String: [UInt8]], to folder: DataDirectory, hasKey: Bool, isRunning: Bool
-    ) async throws -> [String] {
-        let backup = RolloutBackup(dataDirectory: folder.path)
-        let lists = try backup.missingLists(in: files)
-        let obstacle: String? =
-            !hasKey
-            ? "it belongs to the key in the backup" : isRunning ? "stop the node and repeat the command" : nil
-        if obstacle == nil { try await backup.install(lists, from: files) }
-        let notes = try InventoryBackup(dataDirectory: folder.path).restore(from: files, obstacle: obstacle)
-        if obstacle == nil {
-            try await UnreportedSites(storeDirectory: folder.store).expect(try backup.reportingNodes())
-        }
-        return notes
-            + lists.map(\.rollout).filter { !$0.removed }.map { rollout in
-                obstacle.map { "rollout \(rollout.name) was not restored: \($0)" }
-                    ?? "restored revision \(rollout.revision) of rollout \(rollout.name)"
-            }
     }
 
     private func checkAge(of snapshot: Snapshot) throws {

@@ -1,6 +1,5 @@
 import ArgumentParser
 import NodeConfig
-import Retention
 import Support
 
 struct RetentionCommand: AsyncParsableCommand {
@@ -39,7 +38,7 @@ struct RetentionCommand: AsyncParsableCommand {
 
     func run() async throws {
         let request = RetentionRequest(isDryRun: dryRun, forget: forget, isConfirmed: yes)
-        let report = try await StoreAccess.withStore(try options.load().configuration) {
+        let report = try await StoreAccess.withHostedStore(try options.load().configuration) {
             try await $0.applyRetention(request)
         }
         if let forget {
@@ -61,19 +60,5 @@ struct RetentionCommand: AsyncParsableCommand {
         guard report.skipped.isEmpty else {
             throw CommandFailure(.incomplete, report.warnings.joined(separator: "\n"))
         }
-    }
-}
-
-extension RetentionReport {
-    var totals: String {
-        "\(pluralize(tags, "tag")) and \(pluralize(manifests, "manifest")) (\(ByteSize.rounded(bytes)))"
-    }
-
-    /// One line for each reason why repositories were skipped.
-    var warnings: [String] {
-        Dictionary(grouping: skipped, by: \.reason).map { reason, entries in
-            let others = entries.count > 1 ? " and \(entries.count - 1) more" : ""
-            return "retention skipped \(entries[0].name)\(others): \(reason)"
-        }.sorted()
     }
 }

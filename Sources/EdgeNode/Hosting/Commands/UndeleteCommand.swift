@@ -27,7 +27,7 @@ struct UndeleteCommand: AsyncParsableCommand {
         let parser = try PinPattern(configuration)
         let request = UndeleteRequest(
             name: name.map { parser.withoutHost(TextDecoding.word($0)) }, isDryRun: dryRun || name == nil)
-        let report = try await StoreAccess.withStore(configuration) {
+        let report = try await StoreAccess.withHostedStore(configuration) {
             try await $0.undelete(request)
         }
         if json {

@@ -29,21 +29,26 @@ package final class HostedStore: ContentHost {
         let configuration = environment.configuration
         let coordinator = environment.coordinator
         let folder = DataDirectory(configuration.node.dataDirectory)
+        let identity =
+            try environment.restoredIdentity.flatMap { try BucketIdentity.load(configuration, restoring: $0) }
+            ?? BucketIdentity.load(configuration, from: folder)
         bucket = try BucketConnection(
-            configuration.bucket.location, configuration,
-            identity: BucketIdentity.load(configuration, from: folder), logger: environment.logger("bucket"),
-            version: Version.text)
-        let isCaching = configuration.bucket.cacheFor > .zero
+            configuration.bucket.location, configuration, identity: identity,
+            logger: environment.logger("bucket"), version: Version.text)
+        // Loading the bucket's identity may have created the key.
+        let node = environment.node ?? (try? IdentityFiles(folder).loadKey())?.id
+        let isCaching = !environment.isCommand && configuration.bucket.cacheFor > .zero
         bucketCache = isCaching ? bucket.map { BucketCache($0.store, store: coordinator.store) } : nil
         coordinator.secondTier = bucketCache
         do {
             service = try await HostingService(
-                configuration.hostedTables(of: environment.node), bucket: bucket?.store,
+                configuration.hostedTables(of: node), bucket: bucket?.store,
                 coordinator: coordinator,
                 deltas: environment.deltas, audit: environment.audit, logger: environment.logger("hosting"))
-        } catch {
+        } catch  where !environment.isCommand {
             throw CommandFailure(opening: folder, error)
         }
+        // The node delivers a command's events at its next start.
         webhooks = WebhookService.observing(
             service.content, configuration, logger: environment.logger("webhooks"))
         health = HostedHealthMonitor(
@@ -52,14 +57,16 @@ package final class HostedStore: ContentHost {
     }
 
     /// Returns the hosted content of a node whose program has installed `HostingFeature`.
-    package static func of(_ persistent: PersistentComponents) -> HostedStore {
-        guard let host = persistent.host as? HostedStore else {
+    package static func of(_ persistent: PersistentComponents) -> HostedStore { of(persistent.host) }
+
+    static func of(_ host: (any ContentHost)?) -> HostedStore {
+        guard let host = host as? HostedStore else {
             preconditionFailure("the program has not installed HostingFeature")
         }
         return host
     }
 
-    private var content: ReplicatedContent { service.content }
+    var content: ReplicatedContent { service.content }
 
     package func imageHost(source: any RegistrySource, settings: RegistryServerSettings, logger: Logger)
         -> any ImageHost

@@ -23,6 +23,7 @@ struct HostingPart: NodePart {
     }
 
     func addRoutes(to routes: inout NodeRoutes, for serving: ServingComponents) {
+        routes.addAdminCalls(of: host.service, for: serving)
         routes.pageSources.pushTime = { [hosted = host.service.content.hosted] repository, reference in
             let key = (try? Digest(parsing: reference)).map { HostedKey.manifest(repository: repository, $0) }
             let record = hosted.read { $0.record(key ?? .tag(repository: repository, reference)) }

@@ -1,6 +1,7 @@
 import ChunkStore
 import GoModule
 import GoProxyCore
+import StatusReport
 import Synchronization
 
 /// Accumulates the summary of a running import and reports its progress.

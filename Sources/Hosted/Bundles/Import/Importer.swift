@@ -7,6 +7,7 @@ import Logging
 import PullThrough
 import Replication
 import Routing
+import StatusReport
 import Support
 
 /// Imports content from a file or directory into the store, without using the network (docs/backup.md).

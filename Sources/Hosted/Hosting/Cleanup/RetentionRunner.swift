@@ -6,6 +6,7 @@ import PullThrough
 import Replication
 import Retention
 import Routing
+import StatusReport
 import Support
 import Synchronization
 

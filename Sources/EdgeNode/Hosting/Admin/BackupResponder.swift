@@ -13,7 +13,7 @@ import Synchronization
 /// Serves the admin API calls of `edgenode backup` and `edgenode restore`, which `AdminResponder` has authenticated.
 /// Requests and responses are binary, and unlimited in size. A lease lasts as long as its response's connection.
 package struct BackupResponder: Sendable {
-    enum Call: String {
+    enum Call: String, CaseIterable {
         case contents, reserve, read, missing, write, merge, push
 
         static let prefix = AdminProtocol.prefix + "backup/"
@@ -25,12 +25,15 @@ package struct BackupResponder: Sendable {
 
     init(_ node: LocalBackupNode) { self.node = node }
 
-    func call(at target: String) -> Call? {
-        target.removing(prefix: Call.prefix).flatMap { Call(rawValue: $0) }
+    /// The calls by their paths.
+    var streams: [String: AdminResponder.Stream] {
+        var streams: [String: AdminResponder.Stream] = [:]
+        for call in Call.allCases { streams[Call.prefix + call.rawValue] = { try await answer(call, $0) } }
+        return streams
     }
 
     /// Performs a call, and returns the body of its response.
-    func answer(_ call: Call, _ request: Request) async throws -> any BodyProducer {
+    private func answer(_ call: Call, _ request: Request) async throws -> any BodyProducer {
         func digest() throws -> Digest { try Digest(parsing: request.headers[Call.digestHeader] ?? "") }
         func next() async throws -> [UInt8]? { try await request.upload?.next().map { Array(buffer: $0) } }
         var body: [UInt8] = []

@@ -5,15 +5,10 @@ import GoModule
 import Support
 
 /// Rollouts in bundles.
-extension LocalAdministration {
-    /// Adds the signed list and the content of the requested rollout. Its images have no tags in the bundle, because
-    /// the site switches them together.
-    func addingRollout(to request: ExportRequest) async throws -> ExportRequest {
-        guard let name = request.rollout else { return request }
-        guard let fleet else {
-            throw CommandFailure(.unavailable, "--rollout needs a running node; start it")
-        }
-        guard let signed = fleet.site.list(named: name) else {
+extension FleetPart: RolloutCarrier {
+    /// The rollout's images have no tags in the bundle, because the site switches them together.
+    func adding(rollout name: String, to request: ExportRequest) async throws -> ExportRequest {
+        guard let signed = service.site.list(named: name) else {
             throw CommandFailure(.usage, "this node has no rollout named \(name); see edgenode rollout list")
         }
         var request = request
@@ -33,23 +28,10 @@ extension LocalAdministration {
             name: try ReferenceName(BundleManifest.rolloutPrefix + name), digest: digest,
             size: Int64(signed.bytes.count),
             learned: created, checked: created, origin: .imported)
-        _ = try await hosting.content.store.keep(
+        _ = try await parts.persistent.store.keep(
             signed.bytes, expecting: digest, references: [reference], sync: true)
         return request
     }
 
-    /// Hands the signed lists of a bundle to the node, and waits until it has installed them.
-    func acceptRollouts(of summary: inout ImportSummary) async {
-        for list in summary.rollouts.take() ?? [] {
-            guard let fleet else {
-                summary.refuse(
-                    "the bundle has a rollout, which only a running node can accept; start it and import again"
-                )
-                continue
-            }
-            do { summary.note(try await fleet.site.accept(Array(list))) } catch {
-                summary.refuse("rollout: \(error)")
-            }
-        }
-    }
+    func accept(list: [UInt8]) async throws -> String { try await service.site.accept(list) }
 }

@@ -1,3 +1,6 @@
+import NodeConfig
+import Support
+
 /// The result of a retention run, or of a dry run.
 package struct RetentionReport: Codable, Sendable, Equatable {
     package struct Entry: Codable, Sendable, Equatable {
@@ -22,4 +25,18 @@ package struct RetentionReport: Codable, Sendable, Equatable {
     package var unconfirmed: [Entry]?
 
     package init() {}
+}
+
+extension RetentionReport {
+    package var totals: String {
+        "\(pluralize(tags, "tag")) and \(pluralize(manifests, "manifest")) (\(ByteSize.rounded(bytes)))"
+    }
+
+    /// One line for each reason why repositories were skipped.
+    package var warnings: [String] {
+        Dictionary(grouping: skipped, by: \.reason).map { reason, entries in
+            let others = entries.count > 1 ? " and \(entries.count - 1) more" : ""
+            return "retention skipped \(entries[0].name)\(others): \(reason)"
+        }.sorted()
+    }
 }
