@@ -16,10 +16,10 @@ struct MetricsTests {
             Mirror(reflecting: metrics.deltas),
         ]
         let declared =
-            Mirror(reflecting: metrics).children.count - 15 + parts.reduce(0) { $0 + $1.children.count }
+            Mirror(reflecting: metrics).children.count - 16 + parts.reduce(0) { $0 + $1.children.count }
         let families = text.split(separator: "\n").count { $0.hasPrefix("# TYPE ") }
         // The upstreams have five, the registries one and two more that show only what a registry has told, the line one.
-        // Peers, gossip and the survival figure show nothing outside a cluster, and warming, the fleet, webhooks and hosting nothing unless configured.
+        // Peers, gossip and the survival figure show nothing outside a cluster, and warming, the fleet, [keep], webhooks and hosting nothing unless configured.
         // The problems show nothing on a healthy node.
         #expect(families == declared + 5 + 1 + 1)
         #expect(declared > 20)

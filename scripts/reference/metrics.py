@@ -83,7 +83,7 @@ def check_complete(metrics: dict[str, Metric], sources: Path) -> None:
     if computed := {name for name in named if name.endswith("(")} | (metrics.keys() - named):
         sys.exit(f"write the name of each metric as one string literal, and rebuild: {', '.join(sorted(computed))}")
     if missing := named - metrics.keys() - NOT_METRICS:
-        sys.exit(f"make these metrics appear in Metrics.example or in a feature's exampleMetrics, and rebuild: {', '.join(sorted(missing))}")
+        sys.exit(f"add these metrics to Metrics.example or exampleMetrics, and rebuild: {', '.join(sorted(missing))}")
 
 
 def page(text: str, sources: Path) -> list[str]:
