@@ -6,7 +6,6 @@ import ClientConfig
 import ClientJoin
 import ContentPolicy
 import DeltaTransfer
-import FleetPack
 import Gossip
 import NodeCluster
 import NodeConfig

@@ -1,4 +1,5 @@
 import GoModule
+import Prefetch
 import Upstream
 
 /// The parent from which a site gets packs.

@@ -25,14 +25,14 @@ package final class PreloadRegistry: Sendable {
         }
     }
 
-    func add(_ url: UpstreamURL, _ source: @escaping PreloadedResponses.Source) {
+    package func add(_ url: UpstreamURL, _ source: @escaping PreloadedResponses.Source) {
         state.withLock { state in
             state.sources[url] = source
             for member in state.members { member.responses?.add(url, source) }
         }
     }
 
-    func remove(_ url: UpstreamURL) {
+    package func remove(_ url: UpstreamURL) {
         state.withLock { state in
             state.sources[url] = nil
             for member in state.members { member.responses?.remove(url) }
