@@ -11,6 +11,9 @@ CLONE_NEWNET = 0x40000000
 
 def isolate(case, *networks):
     """Moves this thread, and all that it starts, to a network namespace in which `networks` are local and nothing else is reachable."""
+    # A run as root would not show that the test fails for an ordinary user.
+    is_declared = any(getattr(part, "is_system_test", False) for part in (case, getattr(case, case._testMethodName)))
+    case.assertTrue(is_declared, "a test that creates a namespace must have @needs_root")
     libc, original = ctypes.CDLL(None), os.open("/proc/thread-self/ns/net", os.O_RDONLY)
     case.addCleanup(os.close, original)
     case.assertEqual(libc.unshare(CLONE_NEWNET), 0)

@@ -5,6 +5,7 @@ import subprocess
 
 from harness import Node, wait_until
 from networks import isolate
+from requirements import needs_root
 from rollouts import progress, site_of
 from sites import SiteScenario, ask_tls
 from upstreams import INDEX, Image, Index, descriptor, digest_of
@@ -34,6 +35,7 @@ class Release(Index):
         self.digest, self.type, self.blobs = digest_of(self.manifest), INDEX, {}
 
 
+@needs_root
 class ClientsScenario(SiteScenario):
     def setUp(self) -> None:
         isolate(self, "10.9.0.0/24", "192.168.50.0/24", "198.51.100.0/24")
