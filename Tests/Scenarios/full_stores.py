@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from dates import OFFSET
 from harness import PROGRAM, ROOT, Node, Scenario, wait_until
 from requirements import needs_root
 from upstreams import Registry, digest_of
@@ -54,6 +55,8 @@ def write_ballast(store: Path) -> None:
     registry = Registry()
     with tempfile.TemporaryDirectory(prefix="edgenode-") as folder:
         node = Node(folder)
+        # Tests at other dates share this store, so it must not depend on which of them writes it.
+        node.environment.pop(OFFSET, None)
         try:
             node.configure(registry.table("ballast.test"))
             node.start()

@@ -8,6 +8,7 @@ from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 from urllib.request import OpenerDirector, Request
 
+from dates import SHIFT
 from harness import ROOT, wait_until
 from identity_provider import key
 from ports import free_port
@@ -35,7 +36,7 @@ class Glewlwyd:
         }
         text = "".join(f"{name} = {json.dumps(value)}\n" for name, value in settings.items())
         (folder / "glewlwyd.conf").write_text(text + f'database = {{ type = "sqlite3"; path = "{folder}/glewlwyd.db"; }}\n')
-        environment = {"LD_LIBRARY_PATH": ":".join(map(str, PACKAGE.glob("**/lib/*-linux-gnu")))}
+        environment = {"LD_LIBRARY_PATH": ":".join(map(str, PACKAGE.glob("**/lib/*-linux-gnu"))), **SHIFT}
         with self.log.open("w") as log:
             words = [f"{PACKAGE}/usr/bin/glewlwyd", f"--config-file={folder}/glewlwyd.conf"]
             self.process = subprocess.Popen(words, env=environment, stdout=log, stderr=log)

@@ -274,7 +274,8 @@ class MockProvider(LoginScenario):
         port = free_port()
         issuer = f"http://127.0.0.1:{port}"
         words = [sys.executable, "-B", "-m", "oidc_provider_mock", "--port", str(port)]
-        server = subprocess.Popen(words, env={"PYTHONPATH": str(ROOT / ".cache/checkers/python")}, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        environment = {"PYTHONPATH": str(ROOT / ".cache/checkers/python"), **SHIFT}
+        server = subprocess.Popen(words, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.addCleanup(server.wait)
         self.addCleanup(server.kill)
 
