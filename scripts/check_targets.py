@@ -2,7 +2,8 @@
 """Checks the targets in Sources against Package.swift, the READMEs of their groups, and the diagram in architecture.md.
 
 A group's README has a table row for each of its targets, and a paragraph that begins with "May import" and names groups
-and targets in backticks. Sources/README.md has the rows of the targets outside the groups.
+and targets in backticks. Sources/README.md has the rows of the targets outside the groups. Whatever a README allows, no
+target may import one of a higher layer of the product: the cache, then hosting, then the fleet.
 """
 
 import argparse
@@ -19,11 +20,14 @@ SWIFT_TARGET = re.compile(r'\b(?:library|program)\(\s*"(\w+)",\s*\[([^\]]*)\]')
 IMPORT = re.compile(r"^(?:@\w+ |public |package |internal )*import (?:[a-z]+ )?(\w+)", re.MULTILINE)
 DESCRIPTION = re.compile(r"^\| (`.*?`) \|", re.MULTILINE)
 RULE = re.compile(r"^May import .*(?:\n.+)*", re.MULTILINE)
-DIAGRAM = re.compile(r"^layer  .*\n(?:[^`].*\n)*", re.MULTILINE)
+DIAGRAM = re.compile(r"^level  .*\n(?:[^`].*\n)*", re.MULTILINE)
 ARCHITECTURE = Path("docs/architecture.md")
 # It is linked for its constructor.
 NEVER_IMPORTED = {"CCryptoSetup"}
 DIAGRAM_WIDTH = 110
+PRODUCT_LAYERS = ["the cache", "hosting", "the fleet", "the program"]
+# The folders of Sources that are not part of the cache.
+UPPER_FOLDERS = {"Hosted": "hosting", "Fleet": "the fleet", "EdgeNode": "the program"}
 
 
 @dataclass(frozen=True)
@@ -42,6 +46,10 @@ class Target:
         """Is empty for a target outside the groups."""
         return "".join(self.folder.parts[1:-1])
 
+    @property
+    def product_layer(self) -> str:
+        return UPPER_FOLDERS.get(self.folder.parts[1], "the cache")
+
 
 def read_targets() -> dict[str, Target]:
     folders = {folder.name: folder for folder in all_targets()}
@@ -59,6 +67,13 @@ def manifest_problems(target: Target) -> Iterator[str]:
         yield f"Package.swift: {target.name} imports {name}; add it to the dependencies"
     for name in sorted(listed - target.imports - NEVER_IMPORTED):
         yield f"Package.swift: {target.name} does not import {name}; remove it from the dependencies"
+
+
+def layer_problems(target: Target, targets: dict[str, Target]) -> Iterator[str]:
+    for name in sorted(target.imports):
+        other = targets[name].product_layer
+        if PRODUCT_LAYERS.index(other) > PRODUCT_LAYERS.index(target.product_layer):
+            yield f"{target.name} is part of {target.product_layer} and may not import {name} of {other}; see {ARCHITECTURE}#the-three-layers"
 
 
 def quoted(text: str) -> set[str]:
@@ -84,8 +99,8 @@ def readme_problems(group: str, targets: dict[str, Target]) -> Iterator[str]:
     yield from (f"{readme}: nothing here imports {name}; remove it from the rule" for name in sorted(allowed - used))
 
 
-def layers(targets: dict[str, Target]) -> list[list[Target]]:
-    """Returns the Swift targets from the bottom up, each in the lowest layer that is above all of its dependencies."""
+def levels(targets: dict[str, Target]) -> list[list[Target]]:
+    """Returns the Swift targets from the bottom up, each in the lowest level that is above all of its dependencies."""
     swift = {name: target.dependencies for name, target in targets.items() if target.dependencies is not None}
     sorter = TopologicalSorter({name: dependencies & swift.keys() for name, dependencies in swift.items()})
     sorter.prepare()
@@ -97,11 +112,11 @@ def layers(targets: dict[str, Target]) -> list[list[Target]]:
 
 
 def diagram(targets: dict[str, Target]) -> str:
-    lines = ["layer  targets"]
-    for number, layer in reversed(list(enumerate(layers(targets), 1))):
+    lines = ["level  targets"]
+    for number, level in reversed(list(enumerate(levels(targets), 1))):
         lines.append(f"{number:>5}")
-        for group in sorted({target.group for target in layer}):
-            names = ", ".join(target.name for target in layer if target.group == group)
+        for group in sorted({target.group for target in level}):
+            names = ", ".join(target.name for target in level if target.group == group)
             entry = f"  {group}/{{{names}}}" if group and "," in names else f"  {Path(group, names)}"
             if len(lines[-1] + entry) > DIAGRAM_WIDTH:
                 lines.append(" " * 5)
@@ -113,6 +128,7 @@ def problems(write: bool) -> Iterator[str]:
     targets = read_targets()
     for target in targets.values():
         yield from manifest_problems(target)
+        yield from layer_problems(target, targets)
     for group in sorted({target.group for target in targets.values()}):
         yield from readme_problems(group, targets)
     page = ARCHITECTURE.read_text()
@@ -122,7 +138,7 @@ def problems(write: bool) -> Iterator[str]:
         yield f"Package.swift: dependency cycle {' -> '.join(reversed(error.args[1]))}"
         return
     if count != 1:
-        yield f'{ARCHITECTURE}: expected one code block that begins with "layer  targets"'
+        yield f'{ARCHITECTURE}: expected one code block that begins with "level  targets"'
     elif write:
         ARCHITECTURE.write_text(current)
     elif current != page:

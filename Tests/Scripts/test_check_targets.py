@@ -8,7 +8,7 @@ from pathlib import Path
 
 SCRIPT = Path(__file__).resolve().parents[2] / "scripts/check_targets.py"
 PAGE = "docs/architecture.md"
-DIAGRAM = "layer  targets\n    3  Main\n    2  High/Server\n    1  Low/{Bytes, Text}\n"
+DIAGRAM = "level  targets\n    3  Main\n    2  High/Server\n    1  Low/{Bytes, Text}\n"
 FILES = {
     "Package.swift": """
         .systemLibrary(name: "CZip"), library("Bytes", ["CZip"]), library("Text", []),
@@ -27,12 +27,13 @@ FILES = {
 }
 
 
-def check(path=PAGE, old="", new="", options=()):
+def check(path=PAGE, old="", new="", options=(), low="Low", high="High"):
     """Runs the script with one replacement in one file. Returns its exit status, its messages and the page."""
     with tempfile.TemporaryDirectory() as root:
         for name, text in FILES.items():
-            Path(root, name).parent.mkdir(parents=True, exist_ok=True)
-            Path(root, name).write_text(text.replace(old, new) if name == path else text)
+            file = Path(root, name.replace("Low", low).replace("High", high))
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_text(text.replace(old, new) if name == path else text)
         result = subprocess.run([sys.executable, "-B", SCRIPT, *options], cwd=root, capture_output=True, text=True, check=False)
         return result.returncode, result.stderr, Path(root, PAGE).read_text()
 
@@ -60,6 +61,15 @@ class CheckTargetsTests(unittest.TestCase):
                 status, messages, _ = check(path, old, new)
                 self.assertEqual(status, 1)
                 self.assertIn(message, messages)
+
+    def test_no_readme_can_allow_an_import_from_a_higher_layer(self):
+        for low, high, message in [
+            ("Hosted", "High", "Server is part of the cache and may not import Bytes of hosting"),
+            ("Fleet", "High", "Server is part of the cache and may not import Bytes of the fleet"),
+            ("Fleet", "Hosted", "Server is part of hosting and may not import Bytes of the fleet"),
+        ]:
+            self.assertIn(message, check(low=low, high=high)[1])
+        self.assertNotIn("Server is part of", check(low="Hosted", high="Fleet")[1])
 
     def test_write_replaces_only_the_diagram(self):
         self.assertEqual(check(PAGE, "    2  High/Server\n", "", ["--write"]), (0, "", FILES[PAGE]))
