@@ -1,6 +1,6 @@
-import FeatureSettings
 import NodeConfig
 import ObjectStorage
+import Webhooks
 
 /// The sections that hosting adds to the configuration.
 package enum HostingSections {

@@ -1,4 +1,3 @@
-import FeatureSettings
 import Gossip
 import NodeConfig
 import NodeEnvironment

@@ -1,4 +1,3 @@
-import FeatureSettings
 import HostedLog
 import Support
 

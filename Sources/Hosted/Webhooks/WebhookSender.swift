@@ -1,4 +1,3 @@
-import FeatureSettings
 import Logging
 import Problems
 import StatusReport
