@@ -1,3 +1,4 @@
+import FleetProblems
 import Problems
 import Testing
 

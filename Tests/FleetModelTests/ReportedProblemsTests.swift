@@ -1,3 +1,4 @@
+import FleetProblems
 import Gossip
 import Problems
 import ServerTesting

@@ -1,3 +1,5 @@
+import FleetProblems
+import HostingProblems
 import Problems
 import Testing
 
@@ -30,7 +32,10 @@ struct ProblemWordingTests {
         #expect(problem.hidingFacts(behind: "hidden").description == "fan_stopped; hidden")
     }
 
-    @Test(arguments: ProblemCatalog.codes.map(\.name))
+    @Test(
+        arguments: (ProblemCatalog.ofCache + HostingProblems.sections + FleetProblems.sections).flatMap(
+            \.codes
+        ).map(\.name))
     func hidesTheFactsOfEveryPrivateCode(name: String) throws {
         let code = try #require(ProblemCatalog.code(named: name))
         let names = code.text.factNames.union(code.remedy.factNames)

@@ -64,7 +64,7 @@ class Reference(Scenario):
         self.assertEqual(generate(root, "--check").returncode, 0)
 
     def test_every_problem_code_is_documented_with_its_remedy(self):
-        catalog = "".join(file.read_text() for file in ROOT.glob("Sources/Base/Problems/Catalog/*.swift"))
+        catalog = "".join(file.read_text() for file in ROOT.glob("Sources/*/*Problems/Catalog/*.swift"))
         documented = re.findall(r"(?m)^### (\w+)\n\n.+\n\n- Severity: (\w+)\n- Message: .+\n- Remedy: .+", page("problems"))
         self.assertCountEqual(documented, re.findall(r'ProblemCode\(\s*"(\w+)",\s*\.(\w+)', catalog))
         self.assertEqual(page("problems").count("- Remedy at an enrolled site: "), catalog.count("siteRemedy:"))

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-CATALOG = ROOT / "Sources/Base/Problems/Catalog"
+CATALOG = sorted(ROOT.glob("Sources/*/*Problems/Catalog/*.swift"))
 SEVERITIES = {"event", "warning", "error", "critical", "fatal"}
 PLAIN_LITERAL = re.compile(r'"""\n(?P<long>(?:[^\\]|\\[^(])*?)\n *"""|"(?P<short>(?:[^"\\]|\\[^(])*)"')
 PLACEHOLDER = re.compile(r"\{([a-z]+)(?::[a-z ]+)?\}")
@@ -148,7 +148,7 @@ def rule_faults(codes, rules):
 
 class Catalog(unittest.TestCase):
     def setUp(self):
-        self.files = {file.name: file.read_text() for file in sorted(CATALOG.glob("*.swift"))}
+        self.files = {file.name: file.read_text() for file in CATALOG}
 
     def assert_none(self, faults):
         self.assertFalse(text := "\n".join(faults), "\n" + text)
@@ -158,7 +158,7 @@ class Catalog(unittest.TestCase):
         self.assert_none(declaration_faults(self.files))
 
     def test_every_code_is_raised_with_the_facts_that_its_wording_needs(self):
-        files = [file for file in ROOT.glob("Sources/**/*.swift") if file.parent != CATALOG]
+        files = [file for file in ROOT.glob("Sources/**/*.swift") if file not in CATALOG]
         sources = {str(file.relative_to(ROOT)): file.read_text() for file in files}
         self.assertEqual([name for name, text in sources.items() if "= ProblemCode(" in text], [], "declare codes in the catalog")
         self.assert_none(use_faults(read_codes(self.files), sources))

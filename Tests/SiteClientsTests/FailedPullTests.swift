@@ -1,4 +1,5 @@
 import FleetModel
+import FleetProblems
 import HTTPFront
 import Problems
 import RegistryCore

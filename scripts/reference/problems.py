@@ -29,7 +29,7 @@ def entry(code: dict[str, str]) -> list[str]:
 
 def page(sections: list[dict[str, Any]]) -> list[str]:
     blocks = [
-        title("Problems", "the catalog in Sources/Base/Problems/Catalog"),
+        title("Problems", "the catalogs in Sources/*/*Problems/Catalog"),
         INTRODUCTION,
         "Sections: " + ", ".join(link(section["title"]) for section in sections) + ".",
     ]

@@ -1,28 +1,39 @@
-/// All codes of problems. Each file in `Catalog` declares one section.
+import Synchronization
+
+/// The codes of problems. Each file in `Catalog` declares one section, and hosting and the fleet add theirs.
 package enum ProblemCatalog {
     package struct Section: Sendable {
         package let title: String
+        /// What `edgenode doctor` lists the section's problems under.
+        package let topic: String
         package let codes: [ProblemCode]
+
+        package init(title: String, topic: String = "node", codes: [ProblemCode]) {
+            self.title = title
+            self.topic = topic
+            self.codes = codes
+        }
     }
 
-    package static let sections: [Section] = [
-        node, machine, access, hosting, kubernetes, site, link, clients, localClients, failedPulls,
-        headOffice, fleet,
-        clientNodes,
+    package static let ofCache: [Section] = [
+        node, machine, access, kubernetes, keep, localClients, clientNodes, hostedHealth,
     ]
 
-    package static var codes: [ProblemCode] { sections.flatMap(\.codes) }
+    private static let added = Mutex<[Section]>([])
+    private static let byName = Mutex<[String: ProblemCode]>([:])
 
-    private static let byName = Dictionary(codes.map { ($0.name, $0) }) { first, _ in first }
+    /// The sections of this program.
+    package static var sections: [Section] { ofCache + added.withLock { $0 } }
 
-    /// Whether only the head office raises a code, so that a site's claim of it must not become a command to run.
-    package static func isHeadOfficeCode(of problem: Problem) -> Bool {
-        let aboutReports: [ProblemCode] = [
-            .problemsOmitted, .alarmsOmitted, .olderNodeAlarm, .clientNodeCloned,
-        ]
-        let codes = headOffice.codes + fleet.codes + failedPulls.codes
-        return codes.contains(where: problem.has) && !aboutReports.contains(where: problem.has)
+    /// Sets the sections of the layers above the cache.
+    package static func install(_ sections: [Section]) { added.withLock { $0 = sections } }
+
+    /// Finds the codes of `sections`, and any other that this process has used.
+    package static func code(named name: String) -> ProblemCode? {
+        // A code registers itself when it is first read.
+        _ = ofCache
+        return byName.withLock { $0[name] }
     }
 
-    package static func code(named name: String) -> ProblemCode? { byName[name] }
+    static func register(_ code: ProblemCode) { byName.withLock { $0[code.name] = code } }
 }

@@ -1,4 +1,4 @@
-/// One kind of problem, with its wording. The files in `Catalog` declare all of them.
+/// One kind of problem, with its wording. The sections of `ProblemCatalog` declare all of them.
 package struct ProblemCode: Sendable {
     /// The stable name in JSON, metrics and reports, such as `settings_reverted`.
     package let name: String
@@ -24,5 +24,6 @@ package struct ProblemCode: Sendable {
         self.remedy = remedy
         self.siteRemedy = siteRemedy
         self.isPublic = isPublic
+        ProblemCatalog.register(self)
     }
 }

@@ -21,8 +21,8 @@ enum ProblemFindings {
 
     private static func finding(for problem: ListedProblem) -> Finding {
         let code = problem.identity?.code
-        let isHosted = ProblemCatalog.hosting.codes.contains { $0.name == code }
-        let subject = isHosted ? "hosting" : "node"
+        let section = ProblemCatalog.sections.first { $0.codes.contains { $0.name == code } }
+        let subject = section?.topic ?? "node"
         let text = problem.severity == .fatal ? "running, but not ready: \(problem.text)" : problem.text
         var finding: Finding =
             problem.isError ? .bad(subject, text, problem.remedy) : .warning(subject, text, problem.remedy)

@@ -7,7 +7,7 @@ import StatusReport
 import Support
 import Synchronization
 
-/// A layer above the cache: hosting or the fleet (docs/architecture.md, "Layers").
+/// A layer above the cache: hosting or the fleet (docs/architecture.md, "The three layers").
 ///
 /// The static members describe what the layer adds to the program. An instance lasts from one start of the node to its
 /// stop. A feature implements only what it needs.
@@ -16,6 +16,8 @@ package protocol Feature: Sendable {
 
     /// The tables that the feature adds to the configuration.
     static var sections: [any AddedSection.Type] { get }
+
+    static var problems: [ProblemCatalog.Section] { get }
 
     /// Further subcommands of `edgenode kubernetes`.
     static var kubernetesCommands: [any ParsableCommand.Type] { get }
@@ -83,6 +85,7 @@ package enum Features {
     package static func install(_ features: [any Feature.Type]) {
         installed.withLock { $0 = features }
         SectionList.installed = SectionList(features.flatMap { $0.sections })
+        ProblemCatalog.install(features.flatMap { $0.problems })
         NodeClient.decodeSites(as: features.compactMap { $0.siteStatus }.first)
     }
 

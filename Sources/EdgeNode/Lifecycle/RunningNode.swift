@@ -55,11 +55,6 @@ package struct RunningNode: Sendable {
             parts.warmingEnvironment, file: folder.warmings, logger: output.logger("warm"))
         parts.status.follows(warming)
         parts.status.follows(server.plainClients)
-        if configuration.enrollment != nil {
-            logger.problems.watch(.site("rejected certificate")) { [rejections = server.rejections] in
-                rejections.problem.map { [$0] } ?? []
-            }
-        }
         if !configuration.https.allowsHTTP, configuration.servedTLS == nil {
             logger.warning(
                 "tls.allow_http = false has no effect until the node has a certificate; run edgenode tls init"

@@ -1,3 +1,4 @@
+import FleetProblems
 import NodeConfig
 import NodeTrust
 import Problems

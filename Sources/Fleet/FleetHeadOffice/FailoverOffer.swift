@@ -1,3 +1,4 @@
+import FleetProblems
 import Problems
 
 /// The settings that decide whether sites can use one head office node in place of another.

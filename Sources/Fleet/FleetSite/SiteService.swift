@@ -1,5 +1,6 @@
 import FleetModel
 import FleetPlan
+import FleetProblems
 import Gossip
 import Logging
 import NodeTrust

@@ -2,6 +2,7 @@ import AutoTLS
 import Certificates
 import ClientJoin
 import FleetModel
+import FleetProblems
 import Glibc
 import Gossip
 import NIOCore

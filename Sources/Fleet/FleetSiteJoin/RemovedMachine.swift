@@ -1,5 +1,6 @@
 import AsyncHTTPClient
 import FleetModel
+import FleetProblems
 import NIOCore
 import NIOPosix
 import NIOSSL

@@ -1,3 +1,4 @@
+import FleetProblems
 import Glibc
 import Logging
 import Problems

@@ -1,5 +1,6 @@
 import FleetHeadOffice
 import FleetModel
+import FleetProblems
 import Glibc
 import Gossip
 import HTTPFront

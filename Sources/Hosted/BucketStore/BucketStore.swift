@@ -1,4 +1,5 @@
 import ChunkStore
+import HostingProblems
 import Logging
 import ObjectStorage
 import Problems

@@ -1,4 +1,5 @@
 import DequeModule
+import HostingProblems
 import Logging
 import Problems
 import Support

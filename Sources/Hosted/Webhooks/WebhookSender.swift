@@ -1,3 +1,4 @@
+import HostingProblems
 import Logging
 import Problems
 import StatusReport

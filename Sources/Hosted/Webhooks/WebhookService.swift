@@ -1,4 +1,5 @@
 import HostedLog
+import HostingProblems
 import Logging
 import Problems
 import StatusReport

@@ -3,18 +3,16 @@ extension ProblemCatalog {
         title: "Enrollment, clusters and Kubernetes",
         codes: [
             .siteJoinFailed, .siteConfigurationInvalid, .enrollmentCorrupt, .siteFilesUnsaved,
-            .siteParentReplaced, .siteLoginReplaced, .siteSettingIgnored, .siteReportsDisabled,
-            .siteClusterExcluded, .siteRegistryBlocked, .siteModulesBlocked, .siteRegistryNameTaken,
-            .siteModulesNeedRule, .sitePrivateContentUnshared, .nodeRemoved, .nodeRemovalUnsaved,
-            .removedNodeRunning, .removedNodeServing, .clusterCopiesIgnored, .clusterSeedsIgnored,
-            .joinTokenAwaited, .joinTokenUnusable, .joinTokenIgnored, .joinTokenExpired,
-            .clusterSecretForbidden, .clusterSecretUnreadable, .clusterSecretInvalid, .clusterSecretForeign,
-            .clusterMembershipUnreadable, .clusterJoinFailed, .containerdUnreported, .containerdReportStale,
-            .containerdHostsUnreadable, .containerdUnclassified, .containerdCheckedOnce,
-            .containerdMirrorsMissing, .containerdConfigMissing, .containerdImportMissing,
-            .containerdConfigInvalid, .containerdCRIDisabled, .containerdPathUnset,
-            .containerdLegacySettings, .containerdPathElsewhere, .containerdPathOverridden,
-            .containerdPathList, .containerdPathPending, .containerdPathUnmounted,
+            .siteParentReplaced, .siteLoginReplaced, .siteClusterExcluded, .siteRegistryBlocked,
+            .siteModulesBlocked, .siteRegistryNameTaken, .siteModulesNeedRule, .sitePrivateContentUnshared,
+            .clusterCopiesIgnored, .clusterSeedsIgnored, .joinTokenAwaited, .joinTokenUnusable,
+            .joinTokenIgnored, .joinTokenExpired, .clusterSecretForbidden, .clusterSecretUnreadable,
+            .clusterSecretInvalid, .clusterSecretForeign, .clusterMembershipUnreadable, .clusterJoinFailed,
+            .containerdUnreported, .containerdReportStale, .containerdHostsUnreadable,
+            .containerdUnclassified, .containerdCheckedOnce, .containerdMirrorsMissing,
+            .containerdConfigMissing, .containerdImportMissing, .containerdConfigInvalid,
+            .containerdCRIDisabled, .containerdPathUnset, .containerdLegacySettings, .containerdPathElsewhere,
+            .containerdPathOverridden, .containerdPathList, .containerdPathPending, .containerdPathUnmounted,
             .containerdDropInMissing, .containerdDropInIgnored, .containerdDropInOutdated,
             .containerdSettingsHidden, .containerdMirrorUnusable, .containerdHostsFileUnchanged,
             .containerdFileRewritten, .containerdManagedElsewhere, .containerdSetupFailed,
@@ -66,18 +64,6 @@ extension ProblemCode {
         summary: "a setting replaces the site's login",
         text: "{subject} replaces the site's login",
         remedy: "remove the parent's login from this node's settings, then reload the node")
-
-    package static let siteSettingIgnored = ProblemCode(
-        "site_setting_ignored", .warning,
-        summary: "a setting has no effect at an enrolled site",
-        text: "{subject} has no effect, because the head office sets it",
-        remedy: "remove that setting from this node's configuration, then reload the node")
-
-    package static let siteReportsDisabled = ProblemCode(
-        "site_reports_disabled", .warning,
-        summary: "the node does not report to its head office",
-        text: "fleet.report = false keeps rollouts from this node",
-        remedy: "remove that setting, then reload the node")
 
     package static let siteClusterExcluded = ProblemCode(
         "site_cluster_excluded", .warning,
@@ -134,32 +120,6 @@ extension ProblemCode {
             from sharing private content with the site's other nodes
             """,
         remedy: "if the nodes should share it, move that source to the head office, then restart this node")
-
-    package static let nodeRemoved = ProblemCode(
-        "node_removed", .error,
-        summary: "the node was removed from its site",
-        text: "this node was removed from its site, and its clients leave it once another node answers",
-        remedy: "switch it off, or run edgenode join with a new token")
-
-    package static let nodeRemovalUnsaved = ProblemCode(
-        "node_removal_unsaved", .error,
-        summary: "the node cannot save that it was removed",
-        text: "failed to save that this node was removed: {reason}",
-        remedy: "switch it off, or make its data directory writable")
-
-    package static let removedNodeRunning = ProblemCode(
-        "removed_node_running", .error,
-        summary: "a removed node is still running",
-        text: """
-            the removed node {name} at {subject} is still running and may serve clients an earlier release
-            """,
-        remedy: "switch it off, and run the clients' command on the clients that have no relay")
-
-    package static let removedNodeServing = ProblemCode(
-        "removed_node_serving", .error,
-        summary: "a removed node still serves clients",
-        text: "the removed node {name} at {subject} still serves clients",
-        remedy: "switch it off, and run the clients' command on the clients that have no relay")
 
     package static let clusterCopiesIgnored = ProblemCode(
         "cluster_copies_ignored", .warning,

@@ -3,12 +3,9 @@ extension ProblemCatalog {
         title: "The node and its store",
         codes: [
             .nodeStopping, .storeUnreadable, .storeNotWritable, .contentUnavailableOffline, .zoneTooSmall,
-            .cachedContentCorrupt, .replicaCorrupt,
-            .replicaCorruptPeersAway, .onlyReplicaCorrupt, .queuedPushCorrupt, .uploadCorrupt, .standalone,
-            .standaloneJoinFailed, .standaloneWrongKey, .nodeKeyShared, .peerKeyShared,
-            .clusterCertificateExpiring, .tlsCertificateExpiring, .tlsCertificateExpired,
-            .changedFilesNotLoaded, .credentialsRevoked, .registryRefusesAnonymous, .unclassified,
-            .unclassifiedAlarm,
+            .cachedContentCorrupt, .standalone, .standaloneJoinFailed, .standaloneWrongKey, .nodeKeyShared,
+            .peerKeyShared, .clusterCertificateExpiring, .tlsCertificateExpiring, .tlsCertificateExpired,
+            .changedFilesNotLoaded, .credentialsRevoked, .registryRefusesAnonymous, .unclassifiedAlarm,
         ])
 }
 
@@ -85,54 +82,6 @@ extension ProblemCode {
         summary: "cached content was corrupt on disk and was discarded",
         text: "content of {names} was corrupt on disk and was discarded ({subject}: {reason})",
         remedy: "it is fetched again on demand; if this recurs, replace the disk")
-
-    package static let replicaCorrupt = ProblemCode(
-        "replica_corrupt", .event,
-        summary: "a replica of hosted content was corrupt on disk",
-        text: """
-            {subject} was corrupt on disk ({reason}): it belongs to the hosted content {names}, which is repaired \
-            from a peer or the bucket
-            """,
-        remedy: "if this recurs, replace the disk")
-
-    package static let replicaCorruptPeersAway = ProblemCode(
-        "replica_corrupt_peers_away", .event,
-        summary: "hosted content was corrupt on disk while no other replica was reachable",
-        text: """
-            {subject} was corrupt on disk ({reason}): it belongs to the hosted content {names}, which is repaired \
-            from a peer once one with a replica is reachable
-            """,
-        remedy: """
-            if there is none, push or publish it again, or restore it from a backup with `edgenode restore DIR`; \
-            if this recurs, replace the disk
-            """)
-
-    package static let onlyReplicaCorrupt = ProblemCode(
-        "only_replica_corrupt", .event,
-        summary: "the only replica of hosted content was corrupt on disk",
-        text: """
-            {subject} was corrupt on disk ({reason}): it belongs to the hosted content {names}, which has no other \
-            replica
-            """,
-        remedy: """
-            push or publish it again, or restore it from a backup with `edgenode restore DIR`; if this recurs, \
-            replace the disk
-            """)
-
-    package static let queuedPushCorrupt = ProblemCode(
-        "queued_push_corrupt", .event,
-        summary: "a queued push was corrupt on disk",
-        text: """
-            {subject} was corrupt on disk ({reason}): it belongs to the queued push of {names}, which is not \
-            replicated
-            """,
-        remedy: "push it again; if this recurs, replace the disk")
-
-    package static let uploadCorrupt = ProblemCode(
-        "upload_corrupt", .event,
-        summary: "a part of an unfinished push was corrupt on disk",
-        text: "{subject} was corrupt on disk ({reason}): it belongs to an unfinished push",
-        remedy: "repeat that push; if this recurs, replace the disk")
 
     // MARK: the cluster
 
@@ -252,12 +201,6 @@ extension ProblemCode {
             """)
 
     // MARK: without a code of their own
-
-    package static let unclassified = ProblemCode(
-        "unclassified", .error,
-        summary: "a node of an earlier release has a problem",
-        text: "{reason}",
-        remedy: "upgrade that node to see all of its problems")
 
     package static let unclassifiedAlarm = ProblemCode(
         "unclassified_alarm", .event,

@@ -1,6 +1,7 @@
 import FleetConfig
 import FleetHeadOffice
 import FleetPlan
+import FleetProblems
 import FleetSite
 import FleetSiteJoin
 import HeadOfficeSetup
@@ -12,6 +13,8 @@ import PullThrough
 
 /// The fleet: head offices, enrolled sites and rollouts.
 package struct FleetFeature: Feature {
+    package static let problems = FleetProblems.sections
+
     private struct KeptState: Codable, Sendable { var settings: SettingsPlan? }
 
     package static var sections: [any AddedSection.Type] { [FleetSettings.self] }

@@ -29,6 +29,8 @@ final class FleetPart: NodePart {
     let service: FleetService
     let parts: FleetParts
     private let folder: DataDirectory
+    /// A join restarts the node.
+    private let isEnrolled: Bool
     private let current: Mutex<JoinServices>
 
     var joining: JoinServices { current.withLock { $0 } }
@@ -38,6 +40,7 @@ final class FleetPart: NodePart {
         let persistent = serving.persistent
         let logger = persistent.output.logger("fleet")
         folder = DataDirectory(serving.configuration.node.dataDirectory)
+        isEnrolled = serving.configuration.enrollment != nil
         // The head office's settings must arrive on a full disk too.
         if serving.configuration.settingsOwner != nil { DiskReserve.create(in: folder.path) }
         let clients = ClientMonitor(
@@ -74,7 +77,13 @@ final class FleetPart: NodePart {
             current.withLock { $0 = joining }
             parts.clients.configure(serving.configuration, access: serving.clients.accessControls.access)
             service.configure(FleetEnvironment(serving, parts), Self.office(serving, parts, joining))
-        case .listening(let server): parts.clients.setListeners(server.addresses)
+        case .listening(let server):
+            parts.clients.setListeners(server.addresses)
+            guard isEnrolled else { return }
+            parts.persistent.output.logger("node").problems.watch(.site("rejected certificate")) {
+                [rejections = server.rejections] in
+                rejections.problem.map { [$0] } ?? []
+            }
         case .listenerChanged: parts.clients.recheck()
         case .contactChanged: parts.linkChannel.send(.reportRequested)
         case .parentUnverified: parts.linkChannel.send(.verificationFailed)

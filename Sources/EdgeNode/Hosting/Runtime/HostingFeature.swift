@@ -1,9 +1,12 @@
 import HostingConfig
+import HostingProblems
 import NodeConfig
 import NodeLogging
 
 /// Hosting: pushed images and published modules, with their replication, bundles and backups.
 package struct HostingFeature: Feature {
+    package static let problems = HostingProblems.sections
+
     package static var sections: [any AddedSection.Type] { HostingSections.all }
 
     package static func openHost(_ store: HostEnvironment) async throws -> (any ContentHost)? {

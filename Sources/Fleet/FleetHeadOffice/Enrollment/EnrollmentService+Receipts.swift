@@ -1,4 +1,5 @@
 import FleetModel
+import FleetProblems
 import Gossip
 import NodeTrust
 import Problems

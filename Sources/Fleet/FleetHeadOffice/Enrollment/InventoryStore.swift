@@ -1,5 +1,6 @@
 import Access
 import FleetModel
+import FleetProblems
 import FleetSite
 import Glibc
 import Logging

@@ -1,5 +1,6 @@
 import FleetModel
 import FleetPlan
+import FleetProblems
 import FleetSite
 import Logging
 import Problems

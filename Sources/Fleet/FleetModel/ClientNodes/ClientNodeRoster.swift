@@ -1,3 +1,4 @@
+import FleetProblems
 import Gossip
 import Problems
 
@@ -103,7 +104,7 @@ extension ClientNodeState {
         state.sequence = 0
         state.lastSeen = nil
         state.problems = problems.map {
-            Problem(code: $0.code, severity: $0.severity, subject: $0.subject, facts: [:])
+            Problem(reported: $0.code, severity: $0.severity, subject: $0.subject, facts: [:])
         }
         return state
     }

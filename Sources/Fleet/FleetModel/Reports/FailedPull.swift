@@ -1,3 +1,4 @@
+import FleetProblems
 import Problems
 import Support
 
@@ -45,7 +46,8 @@ package struct FailedPull: Codable, Sendable, Equatable {
         if let pattern, !Self.isPlainName(pattern) { worded.pattern = nil }
         var facts = ["reason": reason]
         facts["pattern"] = worded.pattern
-        let problem = Problem(code: code, severity: .warning, subject: name, facts: facts).worded(for: node)
+        let problem = Problem(reported: code, severity: .warning, subject: name, facts: facts).worded(
+            for: node)
         worded.reason = problem.text
         worded.remedy = problem.remedy
         return worded

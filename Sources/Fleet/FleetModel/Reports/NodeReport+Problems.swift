@@ -1,3 +1,4 @@
+import FleetProblems
 import Glibc
 import Problems
 import Support
@@ -85,7 +86,7 @@ extension NodeReport.Health {
 extension Problem {
     /// - Parameter node: the node, if the head office can apply remedies to it.
     func wordedAsClaim(of node: SiteNode?) -> Problem {
-        guard ProblemCatalog.isHeadOfficeCode(of: self) else { return worded(for: node) }
+        guard FleetProblems.isHeadOfficeCode(of: self) else { return worded(for: node) }
         return withoutFacts(remedy: "run edgenode doctor for that node")
     }
 

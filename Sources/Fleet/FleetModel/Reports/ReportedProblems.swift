@@ -1,3 +1,4 @@
+import FleetProblems
 import Problems
 import Support
 
@@ -94,7 +95,7 @@ enum ReportedProblems {
                 facts[name] = try readValue(from: &reader)
             }
             problems.append(
-                Problem(code: code, severity: severity, subject: subject, facts: facts, since: since))
+                Problem(reported: code, severity: severity, subject: subject, facts: facts, since: since))
         }
         return problems
     }

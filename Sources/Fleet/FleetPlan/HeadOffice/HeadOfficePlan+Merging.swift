@@ -1,4 +1,5 @@
 import FleetModel
+import FleetProblems
 import Problems
 
 /// Merges the revisions that another head office node has created, or that this node has lost and a site has returned.

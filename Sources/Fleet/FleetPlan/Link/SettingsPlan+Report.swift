@@ -1,4 +1,5 @@
 import FleetModel
+import FleetProblems
 import NodeConfig
 import NodeTrust
 import Problems

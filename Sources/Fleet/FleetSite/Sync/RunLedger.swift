@@ -1,6 +1,7 @@
 import Bandwidth
 import FleetModel
 import FleetPlan
+import FleetProblems
 import Glibc
 import Logging
 import Problems

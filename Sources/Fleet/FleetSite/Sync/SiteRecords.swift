@@ -1,6 +1,8 @@
+import FleetConfig
 import FleetModel
 import FleetPack
 import FleetPlan
+import FleetProblems
 import Logging
 import NodeConfig
 import NodeTrust

@@ -1,3 +1,4 @@
+import FleetProblems
 import Problems
 
 /// The clients whose settings no longer fit.

@@ -1,4 +1,5 @@
 import FleetModel
+import FleetProblems
 import Problems
 
 /// The requests that have failed for clients, until they succeed or age out. Times are seconds since 1970.

@@ -1,6 +1,7 @@
 import Access
 import FleetConfig
 import FleetModel
+import FleetProblems
 import Glibc
 import HTTPFront
 import Logging

@@ -1,4 +1,5 @@
 import FleetModel
+import FleetProblems
 import GoModule
 import HTTPFront
 import NIOCore

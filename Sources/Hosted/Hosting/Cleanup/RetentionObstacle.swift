@@ -1,3 +1,4 @@
+import HostingProblems
 import Problems
 
 /// The reason why a retention run leaves a repository as it is.

@@ -1,4 +1,5 @@
 import ChunkStore
+import HostingProblems
 import OCI
 import Problems
 import RegistryCore

@@ -1,5 +1,6 @@
 import ChunkStore
 import HostedLog
+import HostingProblems
 import OCI
 import Problems
 import RegistryCore

@@ -1,5 +1,6 @@
 import BucketStore
 import HostedLog
+import HostingProblems
 import Logging
 import ObjectStorage
 import Problems

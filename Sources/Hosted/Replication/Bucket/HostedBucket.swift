@@ -1,6 +1,7 @@
 import BucketStore
 import ChunkStore
 import HostedLog
+import HostingProblems
 import Logging
 import ObjectStorage
 import Problems

@@ -2,6 +2,7 @@ import ChunkStore
 import Gossip
 import Holds
 import HostedLog
+import HostingProblems
 import Logging
 import Problems
 import Routing

@@ -1,4 +1,5 @@
 import FleetPlan
+import FleetProblems
 import Problems
 
 @testable import FleetModel

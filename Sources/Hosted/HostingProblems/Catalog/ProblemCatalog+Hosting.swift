@@ -1,11 +1,11 @@
+import Problems
+
 extension ProblemCatalog {
-    package static let hosting = Section(
-        title: "Hosted content",
+    static let hosting = Section(
+        title: "Hosted content", topic: "hosting",
         codes: [
-            .hostedContentMissing, .hostedContentUnavailable, .hostedContentUnderReplicated,
-            .hostedContentUnconfigured, .bucketContentUnconfigured, .hostedLogUnwritable, .hostedLogCorrupt,
-            .hostedLogTruncated, .tagConflict, .versionConflict, .protectedContentRestored,
-            .upstreamLostPush, .requireReplicasWithoutEffect, .replicasWithoutCluster, .replicasWithoutRole,
+            .hostedLogCorrupt, .hostedLogTruncated, .tagConflict, .versionConflict, .protectedContentRestored,
+            .requireReplicasWithoutEffect, .replicasWithoutCluster, .replicasWithoutRole,
             .replicasWithoutListedRole, .ageLimitOnHostedImages, .ageLimitOnHostedModules,
             .hostedSpaceWithoutRetention, .hostedSpaceWithoutExpiry, .hostedSpaceDespiteRetention,
             .retentionRulesDiffer, .retentionPausedByPeer, .retentionDeletionUnconfirmed,
@@ -18,60 +18,7 @@ extension ProblemCatalog {
         ])
 }
 
-// MARK: content and replicas
-
 extension ProblemCode {
-    package static let hostedContentMissing = ProblemCode(
-        "hosted_content_missing", .critical,
-        summary: "hosted content is missing",
-        text: "hosted content is missing: {names}",
-        remedy: "push or publish it again, or restore it from a backup with `edgenode restore DIR`")
-
-    package static let hostedContentUnavailable = ProblemCode(
-        "hosted_content_unavailable", .error,
-        summary: "hosted content is on no reachable node",
-        text: "hosted content is on no reachable node: {names}",
-        remedy: """
-            start or reconnect the other nodes; if they are lost, push or publish it again, or restore it \
-            from a backup with `edgenode restore DIR`
-            """)
-
-    package static let hostedContentUnderReplicated = ProblemCode(
-        "hosted_content_under_replicated", .warning,
-        summary: "hosted content has too few replicas",
-        text: "hosted content has too few replicas: {names}",
-        remedy: """
-            if this persists, check that enough nodes are running with the same table, the cluster role \
-            `private` and free space
-            """)
-
-    package static let hostedContentUnconfigured = ProblemCode(
-        "hosted_content_unconfigured", .warning,
-        summary: "hosted content has no table in the configuration",
-        text: "hosted content is kept, but has no [[registry.hosted]] or [[go.hosted]] table: {names}",
-        remedy: """
-            restore the table (`edgenode restore` brings back a lost conf.d/setup.toml); only if the \
-            content is obsolete, delete it with `edgenode rm --yes NAME`
-            """)
-
-    package static let bucketContentUnconfigured = ProblemCode(
-        "bucket_content_unconfigured", .warning,
-        summary: "content in the bucket has no table in the configuration",
-        text: "hosted content is kept, but has no [[registry.hosted]] or [[go.hosted]] table: {names}",
-        remedy: """
-            it is in the bucket, where other nodes may use it; add the table, or check bucket.url and \
-            `edgenode bucket owners`
-            """)
-
-    package static let hostedLogUnwritable = ProblemCode(
-        "hosted_log_unwritable", .critical,
-        summary: "the log of hosted content cannot be written",
-        text: """
-            cannot write the log of hosted content: {reason}. Changes from peers are kept in memory, and \
-            this node does not count as a replica of them
-            """,
-        remedy: "free disk space or repair the disk")
-
     package static let hostedLogCorrupt = ProblemCode(
         "hosted_log_corrupt", .event,
         summary: "the log of hosted content was corrupt",
@@ -118,23 +65,6 @@ extension ProblemCode {
             """,
         remedy: "to delete it, remove the protection first")
 
-    package static let upstreamLostPush = ProblemCode(
-        "upstream_lost_push", .event,
-        summary: "the node that hosts a tag has lost its last push",
-        text: """
-            {upstream} has lost the last push of {subject}, as after a restore from a backup. This node \
-            keeps the tag at {digest}
-            """,
-        remedy: "push it there again, or run `edgenode rm {subject:shell}` here to accept the older state",
-        siteRemedy: """
-            push it there again; to return the site to the older image, create a rollout that contains the \
-            tag
-            """)
-}
-
-// MARK: settings without effect
-
-extension ProblemCode {
     package static let requireReplicasWithoutEffect = ProblemCode(
         "require_replicas_without_effect", .warning,
         summary: "require_replicas has no effect",
@@ -196,11 +126,7 @@ extension ProblemCode {
         summary: "an age limit matches only hosted modules",
         text: "store.max_unused: \"{subject}\" has no effect, because it matches only hosted content",
         remedy: "remove the pattern, reload the node, and delete old versions with `edgenode rm --yes NAME`")
-}
 
-// MARK: space and retention
-
-extension ProblemCode {
     package static let hostedSpaceWithoutRetention = ProblemCode(
         "hosted_space_without_retention", .error,
         summary: "hosted images fill the store, and no retention rule deletes old tags",
@@ -276,11 +202,7 @@ extension ProblemCode {
         summary: "retention cannot tell which sites have reported since a restore",
         text: "retention is paused in {repositories}: {file} is corrupt or unreadable",
         remedy: "remove it once `edgenode fleet` shows that all sites have reported since the restore")
-}
 
-// MARK: the bucket
-
-extension ProblemCode {
     package static let bucketUnavailable = ProblemCode(
         "bucket_unavailable", .error,
         summary: "the bucket is unavailable",
@@ -394,11 +316,7 @@ extension ProblemCode {
             content
             """,
         remedy: "exclude the prefix from that rule, and run `edgenode verify`")
-}
 
-// MARK: queued pushes
-
-extension ProblemCode {
     package static let queuedPushRefused = ProblemCode(
         "queued_push_refused", .critical,
         summary: "a registry refuses a queued push",
@@ -416,11 +334,7 @@ extension ProblemCode {
         siteRemedy: """
             it is retried less often now, so check the link and any gateway in front of the registry
             """)
-}
 
-// MARK: webhooks
-
-extension ProblemCode {
     package static let webhookFailing = ProblemCode(
         "webhook_failing", .critical,
         summary: "deliveries to a webhook keep failing",

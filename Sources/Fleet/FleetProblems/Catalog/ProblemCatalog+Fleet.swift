@@ -1,3 +1,5 @@
+import Problems
+
 extension ProblemCatalog {
     static let fleet = Section(
         title: "What the head office observes",

@@ -1,3 +1,5 @@
+import Problems
+
 extension ProblemCatalog {
     /// Any device can cause a failed pull, so `FailedPull` has these codes, and the registry does not.
     package static let failedPulls = Section(

@@ -1,3 +1,5 @@
+import Problems
+
 extension ProblemCatalog {
     static let clients = Section(
         title: "Clients",

@@ -1,3 +1,5 @@
+import Problems
+
 extension ProblemCatalog {
     static let link = Section(
         title: "The link to the head office",

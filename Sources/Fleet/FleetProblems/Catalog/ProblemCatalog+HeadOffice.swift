@@ -1,3 +1,5 @@
+import Problems
+
 extension ProblemCatalog {
     static let headOffice = Section(
         title: "The head office",
