@@ -9,7 +9,9 @@ import StatusReport
 import Synchronization
 import Testing
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeRuntime
 
 @Suite("The administration of a running node")
 struct AdminResponderTests {

@@ -10,7 +10,9 @@ import StatusUI
 import Support
 import Testing
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeRuntime
 
 @Suite("The statuses for the errors of operator routes")
 struct OperatorFailureTests {

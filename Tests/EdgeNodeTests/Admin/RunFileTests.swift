@@ -2,7 +2,9 @@ import Foundation
 import Support
 import Testing
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeRuntime
 @testable import NodeTestSupport
 
 @Suite("The run file")

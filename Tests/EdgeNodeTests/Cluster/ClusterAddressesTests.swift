@@ -1,9 +1,11 @@
-import EdgeNode
 import Gossip
 import NodeCluster
 import NodeConfig
 import Testing
 import Upstream
+
+@testable import FleetFeature
+@testable import HostingFeature
 
 @Suite("Advertised addresses")
 struct ClusterAddressesTests {

@@ -1,7 +1,9 @@
 import ArgumentParser
 import Testing
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeCommands
 
 private let commandNames: [String] = CommandIndex.groups.flatMap { $0.entries.map(\.command) }.map {
     $0.configuration.commandName ?? ""

@@ -2,7 +2,9 @@ import Foundation
 import StatusReport
 import Testing
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeCommands
 
 @Suite("edgenode top")
 struct TopTableTests {

@@ -1,11 +1,12 @@
 import Access
-import EdgeNode
 import FleetConfig
 import NodeConfig
 import NodeEnvironment
 import Support
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 @Suite("Access and policy in a configuration")

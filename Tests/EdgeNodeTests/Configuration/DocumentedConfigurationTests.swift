@@ -1,8 +1,10 @@
-import EdgeNode
 import FleetConfig
 import Foundation
 import NodeConfig
 import Testing
+
+@testable import FleetFeature
+@testable import HostingFeature
 
 @Suite("Configuration examples in the documentation")
 struct DocumentedConfigurationTests {

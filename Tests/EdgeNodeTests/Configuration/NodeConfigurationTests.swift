@@ -1,11 +1,14 @@
 import Bandwidth
-import EdgeNode
 import GoModule
 import NodeConfig
 import NodeEnvironment
 import Support
 import Testing
 import Upstream
+
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeRuntime
 
 @Suite("A configuration")
 struct NodeConfigurationTests {

@@ -1,4 +1,3 @@
-import EdgeNode
 import Foundation
 import GoModule
 import NodeConfig
@@ -9,6 +8,8 @@ import Support
 import Testing
 import Upstream
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 /// Every file that people write, in the forms in which it may be saved.

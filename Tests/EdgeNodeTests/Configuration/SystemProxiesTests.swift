@@ -1,8 +1,10 @@
-import EdgeNode
 import NodeConfig
 import NodeEnvironment
 import Testing
 import Upstream
+
+@testable import FleetFeature
+@testable import HostingFeature
 
 @Suite("The proxies that the environment names")
 struct SystemProxiesTests {

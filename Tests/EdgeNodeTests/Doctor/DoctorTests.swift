@@ -1,4 +1,3 @@
-import EdgeNode
 import FleetModel
 import Foundation
 import Gossip
@@ -11,6 +10,8 @@ import StatusModel
 import Testing
 import Upstream
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 @Suite("edgenode doctor")

@@ -4,7 +4,8 @@ import Problems
 import StatusReport
 import Testing
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import Replication
 
 @Suite("Missing hosted content")

@@ -1,9 +1,10 @@
-import EdgeNode
 import Foundation
 import NodeConfig
 import NodeEnvironment
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 @Suite("The data directory")

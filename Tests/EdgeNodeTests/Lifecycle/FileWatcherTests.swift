@@ -1,7 +1,9 @@
-import EdgeNode
 import Foundation
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeRuntime
 @testable import NodeTestSupport
 
 @Suite("File watching")

@@ -1,6 +1,8 @@
 import Testing
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeRuntime
 
 @Suite struct RecentFailuresTests {
     @Test func aFailureCountsForAMinute() {

@@ -7,7 +7,9 @@ import StatusModel
 import StatusReport
 import Testing
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeRuntime
 
 @Suite("The problems in a node's status")
 struct StatusProblemsTests {

@@ -1,8 +1,10 @@
 import Testing
 import Upstream
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeConfig
+@testable import NodeRuntime
 
 @Suite("Upstream status")
 struct UpstreamStateTests {

@@ -1,5 +1,4 @@
 import Access
-import EdgeNode
 import Foundation
 import GoModule
 import HTTPFront
@@ -10,6 +9,9 @@ import OCI
 import Routing
 import Selectors
 import Testing
+
+@testable import FleetFeature
+@testable import HostingFeature
 
 @Suite("Names learned from other nodes")
 struct LearnedNamesTests {

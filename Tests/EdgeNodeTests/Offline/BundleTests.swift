@@ -1,11 +1,12 @@
 import ChunkStore
-import EdgeNode
 import Foundation
 import Gossip
 import Support
 import Testing
 
 @testable import Bundles
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 @Suite("Bundles from one node to another", .timeLimit(.minutes(5)))

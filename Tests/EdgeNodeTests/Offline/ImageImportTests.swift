@@ -1,10 +1,11 @@
 import Bundles
-import EdgeNode
 import Foundation
 import OCI
 import Support
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 @Suite("Images from layouts and archives", .timeLimit(.minutes(5)))

@@ -1,9 +1,10 @@
 import Bundles
-import EdgeNode
 import Foundation
 import Support
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 @Suite("Modules from trees and module caches", .timeLimit(.minutes(5)))

@@ -1,6 +1,5 @@
 import Bundles
 import ChunkStore
-import EdgeNode
 import FleetConfig
 import Foundation
 import Gossip
@@ -14,6 +13,8 @@ import StatusReport
 import Support
 import Synchronization
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 /// A store of its own with a node's key, and what commands do to it; no network at all.

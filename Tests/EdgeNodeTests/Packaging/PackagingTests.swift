@@ -2,7 +2,10 @@ import Foundation
 import NodeConfig
 import Testing
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeCommands
+@testable import NodeRuntime
 @testable import NodeTestSupport
 
 @Suite("The package", .serialized)

@@ -1,8 +1,9 @@
-import EdgeNode
 import Foundation
 import Support
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 @Suite("Listing and removing content", .serialized)

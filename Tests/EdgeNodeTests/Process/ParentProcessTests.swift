@@ -1,8 +1,9 @@
-import EdgeNode
 import Foundation
 import ServerTesting
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 /// Nodes that fetch for each other, as their users set them up.

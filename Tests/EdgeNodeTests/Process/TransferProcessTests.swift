@@ -1,7 +1,8 @@
-import EdgeNode
 import Foundation
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 @Suite("Import and export commands", .serialized)

@@ -1,10 +1,11 @@
 import ChunkStore
-import EdgeNode
 import Foundation
 import HTTPFront
 import Synchronization
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 @Suite("A store of an earlier release", .serialized)

@@ -1,4 +1,3 @@
-import EdgeNode
 import FleetConfig
 import FleetPages
 import Foundation
@@ -6,6 +5,8 @@ import NodeCluster
 import StatusReport
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeConfig
 @testable import NodeTestSupport
 

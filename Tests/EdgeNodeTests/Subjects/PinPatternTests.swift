@@ -1,8 +1,10 @@
-import EdgeNode
 import NodeConfig
 import Selectors
 import Support
 import Testing
+
+@testable import FleetFeature
+@testable import HostingFeature
 
 @Suite("Pin patterns")
 struct PinPatternTests {

@@ -4,7 +4,9 @@ import NIOCore
 import NodeEnvironment
 import Synchronization
 
-@testable import EdgeNode
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeRuntime
 @testable import NodeTestSupport
 
 /// Something that answers the commands as a running node does, with what a test makes up. Its run file and socket are in the data

@@ -1,4 +1,3 @@
-import EdgeNode
 import Foundation
 import HTTPFront
 import NodeLogging
@@ -6,6 +5,8 @@ import StatusUI
 import Support
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 
 /// Each escaper gets all of Unicode in one batch, and a real parser has to read the same text back.

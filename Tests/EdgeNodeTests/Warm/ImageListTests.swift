@@ -1,8 +1,11 @@
-import EdgeNode
 import OCI
 import Prefetch
 import Support
 import Testing
+
+@testable import FleetFeature
+@testable import HostingFeature
+@testable import NodeRuntime
 
 @Suite("The images to warm")
 struct ImageListTests {

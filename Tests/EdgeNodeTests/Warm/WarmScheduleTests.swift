@@ -1,5 +1,4 @@
 import Bandwidth
-import EdgeNode
 import Foundation
 import HTTPFront
 import NIOCore
@@ -10,6 +9,8 @@ import Support
 import Synchronization
 import Testing
 
+@testable import FleetFeature
+@testable import HostingFeature
 @testable import NodeTestSupport
 @testable import Warming
 

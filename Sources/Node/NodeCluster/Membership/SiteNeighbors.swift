@@ -109,3 +109,8 @@ package final class SiteNeighbors: Sendable {
         return await gossip.tryDatagram(to: node, .usual) == nil ? .connected : .gossiping
     }
 }
+
+extension ClusterRuntime {
+    /// Returns once the node has tried to reach each neighbor that its site lists.
+    package func waitForNeighbors() async { await neighbors?.waitUntilChecked() }
+}

@@ -1,9 +1,0 @@
-/// A command that reads or writes the caller's files while it may have the store open. Under sudo it keeps root's access
-/// to files, which all other commands give up when they enter the data directory.
-protocol CallerFileCommand {
-    var needsCallerAccess: Bool { get }
-}
-
-extension CallerFileCommand {
-    var needsCallerAccess: Bool { true }
-}

@@ -1,0 +1,54 @@
+"""The cache works without hosting and the fleet: scenarios of seed-list clusters pass with CacheNode, which links only that layer."""
+
+import re
+import subprocess
+from pathlib import Path
+
+from harness import PROGRAM, ROOT, Scenario
+from other_programs import run_scenarios
+from requirements import needs_root, needs_tools
+from story_clients import GO_RELEASE
+
+CACHE_NODE = str(Path(PROGRAM).resolve().with_name("CacheNode"))
+
+
+def linked_modules(program):
+    """Returns the names of the Swift modules that have code in a program."""
+    symbols = subprocess.run(["nm", "--defined-only", "--format=just-symbols", program], capture_output=True, text=True, check=True).stdout
+    return {name[: int(length)] for length, name in re.findall(r"(?m)^\$s(\d+)(\w+)", symbols)}
+
+
+class Program(Scenario):
+    def test_it_links_no_target_of_hosting_or_the_fleet(self):
+        upper = {folder.name for group in ("Hosted", "Fleet") for folder in (ROOT / "Sources" / group).iterdir() if folder.is_dir()}
+        self.assertLessEqual({"Hosting", "FleetModel"}, upper & linked_modules(PROGRAM))
+        self.assertEqual(upper & linked_modules(CACHE_NODE), set())
+
+    def test_it_refuses_their_commands_and_settings(self):
+        node = self.node()
+        node.program = CACHE_NODE
+        node.configure("")
+        node.command("config", "check")
+        for command in "rollout", "backup":
+            self.assertEqual(node.command(command, check=False).returncode, 64)
+        for table, name in ("[fleet]\nreport = false", "fleet"), ('[[registry.hosted]]\nhost = "registry.test"', "registry.hosted"):
+            node.configure(table)
+            self.assertIn(name, node.command("config", "check", check=False).stderr)
+
+
+class Loopback(Scenario):
+    @needs_tools(f"go/{GO_RELEASE}", "clients/usr/bin/skopeo")
+    def test_real_clients_at_a_seed_list_cluster(self):
+        run_scenarios(self, CACHE_NODE, ["test_loopback_cluster"])
+
+    def test_copies_outlast_the_node_that_fetched_them(self):
+        run_scenarios(self, CACHE_NODE, ["test_zone_copies.Outage.test_three_nodes_serve_everything_without_the_one_that_fetched_it"])
+
+    def test_a_client_node_joins_and_changes_its_member(self):
+        run_scenarios(self, CACHE_NODE, ["test_client_nodes.SeveralMembers.test_a_seed_list_cluster"])
+
+
+@needs_root
+class Machines(Scenario):
+    def test_go_containerd_docker_and_podman_during_an_outage(self):
+        run_scenarios(self, CACHE_NODE, ["test_three_machines.ThreeMachines"])
