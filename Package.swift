@@ -186,22 +186,21 @@ let hosted: [Target] = [
         "BucketStore",
         [
             "Support", "Upstream", "ChunkStore", "PullThrough", "HostedLog", "ObjectStorage", "Logging",
-            "Problems",
+            "Problems", "HostingProblems",
         ], compact),
     library("Retention", ["Support", "OCI", "Routing", "HostedLog"]),
     library(
         "Webhooks",
         [
-            "Support", "Upstream", "StatusReport", "HostedLog", "DequeModule", "Logging", "FeatureSettings",
-            "Problems",
+            "Support", "Upstream", "StatusReport", "HostedLog", "DequeModule", "Logging", "Problems",
+            "HostingProblems",
         ], compact),
     library(
         "Replication",
         [
             "Support", "Gossip", "Holds", "Bandwidth", "Upstream", "ChunkStore", "PeerExchange",
-            "PullThrough", "OCI",
-            "GoModule", "Routing", "GoProxyCore", "RegistryCore", "HostedLog", "ObjectStorage", "BucketStore",
-            "Logging", "Problems",
+            "PullThrough", "OCI", "GoModule", "Routing", "GoProxyCore", "RegistryCore", "HostedLog",
+            "ObjectStorage", "BucketStore", "Logging", "Problems", "HostingProblems", "StatusReport",
         ]),
     library(
         "Hosting",
@@ -209,13 +208,14 @@ let hosted: [Target] = [
             "Support", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "GoModule", "Access",
             "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient", "RegistryCore", "DeltaTransfer",
             "HostedLog", "Retention", "Replication", "BucketStore", "DequeModule", "Logging", "NIOCore",
-            "Problems",
+            "Problems", "HostingProblems", "ProxyFront",
         ]),
     library(
         "Bundles",
         [
             "Support", "HTTPFront", "Gossip", "ChunkStore", "PullThrough", "OCI", "GoModule", "Routing",
             "GoProxyCore", "RegistryCore", "HostedLog", "Replication", "DeltaTransfer", "Logging", "NIOCore",
+            "StatusReport",
         ], compact),
     library(
         "Backup",
@@ -223,6 +223,25 @@ let hosted: [Target] = [
             "Support", "Upstream", "ObjectStorage", "BucketStore", "HTTPFront", "ChunkStore", "PullThrough",
             "OCI", "GoModule", "GoProxyCore", "RegistryCore", "HostedLog", "Replication", "NIOCore",
         ], compact),
+    library(
+        "HostingConfig",
+        [
+            "BucketStore", "Gossip", "Logging", "NIOPosix", "NodeCluster", "NodeConfig", "NodeEnvironment",
+            "ObjectStorage", "Replication", "Support", "Upstream", "Webhooks",
+        ], compact),
+    library(
+        "HostingFeature",
+        [
+            "ArgumentParser", "AsyncHTTPClient", "Backup", "BucketStore", "Bundles", "ChunkStore",
+            "ContentAdmin", "ContentPolicy", "DeltaTransfer", "FeatureSettings", "GoGit", "GoModule",
+            "GoProxyCore", "Gossip", "HTTPFront", "Holds", "HostedLog", "Hosting", "HostingConfig",
+            "HostingProblems", "Logging", "NIOCore", "NodeCluster", "NodeCommands", "NodeConfig",
+            "NodeEnvironment", "NodeHealth", "NodeLogging", "NodeRuntime", "OCI", "OCIClient",
+            "ObjectStorage", "OperatorAPI", "PeerExchange", "Prefetch", "Problems", "ProxyFront",
+            "PullThrough", "RegistryCore", "Replication", "Retention", "Routing", "Selectors", "StatusModel",
+            "StatusReport", "Support", "Upstream", "Warming", "Webhooks", "Workloads",
+        ], compact),
+    library("HostingProblems", ["Problems"], compact),
 ]
 
 let security: [Target] = [
@@ -248,12 +267,19 @@ let security: [Target] = [
             "Support", "Prefetch", "PullThrough", "OCI", "GoModule", "Access", "StatusReport", "RegistryCore",
             "Sigstore", "Vulnerabilities", "Logging", "NIOPosix", "FeatureSettings",
         ], compact),
+    library("NodeTrust", ["Certificates", "Gossip", "Support"], compact),
 ]
 
 let fleet: [Target] = [
-    library("FleetModel", ["Support", "Problems", "Certificates", "Gossip", "Bandwidth", "OCI"]),
     library(
-        "FleetPlan", ["Support", "Gossip", "Bandwidth", "Upstream", "NodeConfig", "FleetModel", "Problems"]),
+        "FleetModel",
+        ["Support", "Problems", "Gossip", "Bandwidth", "OCI", "FleetProblems", "NodeTrust", "StatusModel"]),
+    library(
+        "FleetPlan",
+        [
+            "Support", "Gossip", "Bandwidth", "Upstream", "NodeConfig", "FleetModel", "Problems",
+            "FleetProblems", "NodeTrust",
+        ]),
     library("FleetUpgrade", ["Support", "Certificates", "OCI"], compact),
     library(
         "FleetPack",
@@ -267,57 +293,79 @@ let fleet: [Target] = [
         [
             "Support", "Certificates", "HTTPFront", "Upstream", "ChunkStore", "OCI", "GoModule", "Access",
             "AutoTLS", "Routing", "RegistryCore", "Prefetch", "NodeConfig", "NodeEnvironment", "FleetModel",
-            "Problems", "PullThrough", "AsyncHTTPClient", "Logging", "NIOCore", "NIOSSL",
+            "Problems", "PullThrough", "AsyncHTTPClient", "Logging", "NIOCore", "NIOSSL", "FleetConfig",
+            "FleetProblems", "NodeTrust",
         ], compact),
     library(
-        "FleetRelay", ["Support", "Upstream", "Gossip", "PeerExchange", "FleetModel", "NIOCore"], compact),
+        "FleetRelay",
+        ["Support", "Upstream", "Gossip", "PeerExchange", "FleetModel", "NIOCore", "NodeTrust"], compact),
     library(
         "FleetSite",
         [
-            "SiteClients", "FleetRelay",
-            "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
-            "GoModule", "PullThrough", "Access", "Routing", "DeltaTransfer", "Prefetch", "Workloads",
-            "NodeConfig", "NodeEnvironment", "FleetModel", "FleetPlan", "FleetPack", "Logging", "NIOCore",
-            "StatusReport", "Problems",
+            "SiteClients", "FleetRelay", "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip",
+            "ChunkStore", "PeerExchange", "OCI", "GoModule", "PullThrough", "Access", "Routing",
+            "DeltaTransfer", "Prefetch", "Workloads", "NodeConfig", "NodeEnvironment", "FleetModel",
+            "FleetPlan", "FleetPack", "Logging", "NIOCore", "StatusReport", "Problems", "FleetConfig",
+            "FleetProblems", "NodeTrust",
         ], compact),
     library(
         "FleetHeadOffice",
         [
-            "OperatorAPI", "FleetRelay", "Bandwidth",
-            "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
-            "GoModule", "PullThrough", "Access", "RegistryCore", "DeltaTransfer", "Prefetch", "Workloads",
-            "HostedLog", "Replication", "Hosting", "StatusReport", "NodeConfig", "FleetModel", "FleetPlan",
-            "FleetPack", "FleetSite", "SiteClients", "Logging", "NIOCore",
-            "AutoTLS", "FeatureSettings", "Routing", "Problems",
+            "OperatorAPI", "FleetRelay", "Bandwidth", "Support", "Certificates", "HTTPFront", "Upstream",
+            "Gossip", "ChunkStore", "PeerExchange", "OCI", "GoModule", "PullThrough", "Access",
+            "RegistryCore", "DeltaTransfer", "Prefetch", "Workloads", "HostedLog", "Replication", "Hosting",
+            "StatusReport", "NodeConfig", "FleetModel", "FleetPlan", "FleetPack", "FleetSite", "SiteClients",
+            "Logging", "NIOCore", "AutoTLS", "FeatureSettings", "Routing", "Problems", "FleetConfig",
+            "FleetPages", "FleetProblems", "HostingConfig", "NodeTrust",
         ], compact),
     library(
         "FleetSiteJoin",
         [
             "Support", "Bandwidth", "Certificates", "Upstream", "Gossip", "Access", "AutoTLS", "FleetModel",
-            "FleetPlan", "FleetRelay", "HTTPFront", "NodeConfig", "OCI",
-            "NodeEnvironment", "NodeCluster", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
-            "Problems",
-        ], compact),
-    library(
-        "ClientAdmission",
-        [
-            "Support", "HTTPFront", "Gossip", "PeerExchange", "PullThrough", "Access", "FleetModel",
-            "NodeConfig", "NodeCluster", "ClientConfig", "Logging", "NIOCore",
+            "FleetPlan", "FleetRelay", "NodeConfig", "NodeEnvironment", "NodeCluster", "AsyncHTTPClient",
+            "Logging", "NIOCore", "NIOPosix", "NIOSSL", "Problems", "ClientJoin", "FleetConfig",
+            "FleetProblems", "NodeTrust",
         ], compact),
     library(
         "HeadOfficeChart",
         [
             "Support", "AutoTLS", "Certificates", "FleetModel", "FleetHeadOffice", "NodeConfig",
-            "NodeEnvironment", "NodeCluster", "StatusReport", "Workloads", "Problems",
+            "NodeEnvironment", "NodeCluster", "StatusReport", "Workloads", "Problems", "FleetProblems",
+            "Logging", "NodeTrust",
         ]),
     library(
         "HeadOfficeSetup",
         [
             "Support", "HTTPFront", "Gossip", "PullThrough", "AutoTLS", "Certificates", "FleetModel",
-            "NodeConfig",
-            "NodeEnvironment", "NodeCluster", "NIOCore", "FleetHeadOffice", "FleetSite", "PeerExchange",
-            "Logging", "Problems",
+            "NodeConfig", "NodeEnvironment", "NodeCluster", "NIOCore", "FleetHeadOffice", "FleetSite",
+            "PeerExchange", "Logging", "Problems", "FleetProblems", "NodeTrust",
         ], compact),
+    library(
+        "FleetConfig",
+        [
+            "Bandwidth", "FleetModel", "FleetProblems", "Gossip", "HostingConfig", "NodeConfig", "NodeTrust",
+            "OCI", "Problems", "Support",
+        ], compact),
+    library(
+        "FleetFeature",
+        [
+            "Access", "ArgumentParser", "AutoTLS", "Backup", "Bandwidth", "Bundles", "Certificates",
+            "ChunkStore", "ClientConfig", "ClientJoin", "ClientProxy", "DeltaTransfer", "FleetConfig",
+            "FleetHeadOffice", "FleetModel", "FleetPack", "FleetPages", "FleetPlan", "FleetProblems",
+            "FleetSite", "FleetSiteJoin", "FleetUpgrade", "GoModule", "Gossip", "HTTPFront",
+            "HeadOfficeChart", "HeadOfficeSetup", "Hosting", "HostingFeature", "MachineClients",
+            "NodeCluster", "NodeCommands", "NodeConfig", "NodeEnvironment", "NodeHealth", "NodeLogging",
+            "NodeRuntime", "NodeTrust", "OCI", "OperatorAPI", "Prefetch", "Problems", "PullThrough",
+            "Routing", "Selectors", "SiteClients", "StatusModel", "StatusReport", "StatusUI", "Support",
+            "Upstream", "Warming", "Workloads",
+        ], compact),
+    library(
+        "FleetPages",
+        [
+            "Access", "FleetModel", "HTTPFront", "Problems", "StatusModel", "StatusReport", "StatusUI",
+            "Support",
+        ], compact),
+    library("FleetProblems", ["HostingProblems", "Problems"], compact),
 ]
 
 let node: [Target] = [
@@ -328,35 +376,30 @@ let node: [Target] = [
     library(
         "StatusReport",
         [
-            "FleetModel", "Support", "Problems", "Holds", "Bandwidth", "Deflate", "HTTPFront", "Upstream",
-            "Gossip",
-            "ChunkStore",
-            "PullThrough", "OCI", "GoModule", "Access", "Routing",
+            "Support", "Problems", "Holds", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "Gossip",
+            "ChunkStore", "PullThrough", "OCI", "GoModule", "Access", "Routing", "NodeConfig", "StatusModel",
         ]),
     library("OperatorAPI", ["Support", "HTTPFront", "PullThrough", "Access", "NIOCore"], compact),
     library(
         "StatusUI",
         [
-            "OperatorAPI",
-            "Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "FleetModel", "StatusReport",
-            "CEmbeddedFiles", "Problems",
+            "OperatorAPI", "Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "StatusReport",
+            "CEmbeddedFiles", "StatusModel",
         ], compact),
     library(
         "NodeConfig",
         [
             "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access", "Routing",
-            "NIOCore", "NIOPosix", "CTOMLParser", "FleetModel", "Certificates", "Sigstore", "ObjectStorage",
-            "FeatureSettings", "Problems",
+            "NIOCore", "NIOPosix", "CTOMLParser", "Certificates", "Sigstore", "ObjectStorage",
+            "FeatureSettings", "Problems", "NodeTrust",
         ], compact),
     library(
         "NodeEnvironment",
         [
             "Support", "CLinux", "Bandwidth", "Certificates", "HTTPFront", "Upstream", "ObjectStorage",
-            "Gossip",
-            "ChunkStore", "AutoTLS", "OCI", "GoModule", "Access", "Identity", "Routing", "GoProxyCore",
-            "GoGit", "OCIClient", "DeltaTransfer", "Sigstore", "BucketStore", "Webhooks", "Replication",
-            "ProxyFront", "NodeConfig", "Selectors", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
-            "FleetModel",
+            "Gossip", "ChunkStore", "AutoTLS", "OCI", "GoModule", "Access", "Identity", "Routing",
+            "GoProxyCore", "GoGit", "OCIClient", "DeltaTransfer", "Sigstore", "ProxyFront", "NodeConfig",
+            "Selectors", "Logging", "NIOCore", "NIOPosix", "FeatureSettings", "NodeTrust",
         ], compact),
     library(
         "ContainerdConfig", ["Support", "Upstream", "Access", "Logging", "NodeConfig", "Problems"], compact),
@@ -367,44 +410,79 @@ let node: [Target] = [
     library(
         "NodeCluster",
         [
-            "FleetModel", "Workloads", "FeatureSettings", "Support", "Bandwidth", "HTTPFront", "Upstream",
-            "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "OCI", "Access", "Routing", "StatusReport",
-            "BucketStore", "ProxyFront", "NodeConfig", "NodeEnvironment", "NodeLogging", "Logging", "NIOCore",
-            "NIOPosix", "ZoneCopies", "FetchPlanning", "Problems", "GoModule",
+            "Workloads", "FeatureSettings", "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip",
+            "ChunkStore", "PeerExchange", "PullThrough", "OCI", "Access", "Routing", "StatusReport",
+            "ProxyFront", "NodeConfig", "NodeEnvironment", "NodeLogging", "Logging", "NIOCore", "NIOPosix",
+            "ZoneCopies", "FetchPlanning", "Problems", "GoModule", "NodeTrust",
         ], compact),
     library(
         "NodeHealth",
         [
-            "FleetSiteJoin", "FleetModel", "Support", "Certificates", "HTTPFront", "Upstream",
-            "ObjectStorage", "Gossip", "PeerExchange", "OCI", "GoModule", "Routing", "StatusReport",
-            "OCIClient", "HostedLog", "BucketStore", "Replication", "NodeConfig", "NodeEnvironment",
-            "NodeCluster", "Logging", "NIOCore", "NIOPosix", "Problems",
+            "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "PeerExchange", "StatusReport",
+            "OCIClient", "NodeConfig", "NodeEnvironment", "NodeCluster", "Logging", "NIOCore", "NIOPosix",
+            "Problems", "ClientJoin", "NodeTrust", "StatusModel",
         ], compact),
     library(
         "ClientConfig",
         [
             "Support", "Certificates", "HTTPFront", "Upstream", "OCI", "GoModule", "Access", "Routing",
             "AutoTLS", "ProxyFront", "NodeConfig", "NodeEnvironment", "CEmbeddedFiles", "Logging", "NIOPosix",
-            "FleetModel", "RegistryCore",
+            "RegistryCore", "NodeTrust",
         ], compact),
     library(
         "MachineClients",
         [
-            "Support", "Problems", "Upstream", "OCI", "Routing", "Workloads", "ProxyFront",
-            "NodeConfig",
-            "NodeEnvironment", "ClientConfig", "ContainerdConfig", "FleetModel", "Logging", "NIOPosix",
-            "AutoTLS", "Certificates", "ClientProxy",
+            "Support", "Problems", "Upstream", "OCI", "Routing", "Workloads", "ProxyFront", "NodeConfig",
+            "NodeEnvironment", "ClientConfig", "ContainerdConfig", "Logging", "NIOPosix", "AutoTLS",
+            "Certificates", "ClientProxy", "NodeTrust",
         ], compact),
     library(
         "ContentAdmin",
         [
-            "OperatorAPI",
-            "Support", "Holds", "Prefetch", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PullThrough",
-            "OCI", "GoModule",
-            "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "RegistryCore", "HostedLog",
-            "Retention", "Replication", "Hosting", "ProxyFront", "NodeConfig", "Selectors", "NodeLogging",
-            "NodeCluster", "NIOCore", "FetchPlanning", "PeerExchange", "BucketStore", "ZoneCopies",
+            "OperatorAPI", "Support", "Holds", "Prefetch", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
+            "PullThrough", "OCI", "GoModule", "Access", "StatusReport", "GoProxyCore", "GoGit",
+            "RegistryCore", "ProxyFront", "NodeConfig", "Selectors", "NodeLogging", "NodeCluster", "NIOCore",
+            "FetchPlanning", "PeerExchange", "ZoneCopies", "Problems",
         ], compact),
+    library(
+        "ClientAdmission",
+        [
+            "Access", "ClientConfig", "Gossip", "HTTPFront", "Logging", "NIOCore", "NodeCluster",
+            "NodeConfig", "NodeTrust", "PeerExchange", "PullThrough", "Support",
+        ], compact),
+    library(
+        "ClientJoin",
+        [
+            "AutoTLS", "Bandwidth", "Certificates", "Gossip", "HTTPFront", "Logging", "NIOCore", "NIOPosix",
+            "NodeCluster", "NodeConfig", "NodeEnvironment", "NodeTrust", "OCI", "Problems", "Support",
+            "Upstream",
+        ], compact),
+    library(
+        "NodeCommands",
+        [
+            "CCryptoSetup",
+            "Access", "ArgumentParser", "AutoTLS", "CCrashReport", "CVersion", "Certificates", "ChunkStore",
+            "ClientConfig", "ClientJoin", "ClientProxy", "ContainerdConfig", "ContentAdmin", "ContentPolicy",
+            "FeatureSettings", "Gossip", "HTTPFront", "Holds", "Identity", "Logging", "MachineClients",
+            "NIOCore", "NIOPosix", "NodeCluster", "NodeConfig", "NodeEnvironment", "NodeHealth",
+            "NodeLogging", "NodeRuntime", "NodeTrust", "OCI", "OperatorAPI", "Prefetch", "Problems",
+            "ProxyFront", "PullThrough", "Routing", "Selectors", "Sigstore", "StatusModel", "StatusReport",
+            "StatusUI", "Support", "Upstream", "Warming", "Workloads",
+        ], compact),
+    library(
+        "NodeRuntime",
+        [
+            "Access", "ArgumentParser", "AsyncHTTPClient", "AutoTLS", "Bandwidth", "CHeap", "CVersion",
+            "Certificates", "ChunkStore", "ClientAdmission", "ClientConfig", "ClientJoin", "ContainerdConfig",
+            "ContentAdmin", "ContentPolicy", "CopyPlacement", "DeltaTransfer", "FetchPlanning", "GoGit",
+            "GoModule", "GoProxyCore", "Gossip", "HTTPFront", "Holds", "Identity", "Logging",
+            "MachineClients", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "NodeCluster", "NodeConfig",
+            "NodeEnvironment", "NodeHealth", "NodeLogging", "NodeTrust", "OCI", "OCIClient", "OperatorAPI",
+            "PeerExchange", "Prefetch", "Problems", "ProxyFront", "PullThrough", "RegistryCore", "Routing",
+            "Selectors", "StatusModel", "StatusReport", "StatusUI", "Support", "Upstream", "Vulnerabilities",
+            "Warming", "Workloads", "ZoneCopies",
+        ], compact),
+    library("StatusModel", ["Problems", "Support"], compact),
 ]
 
 let topLevel: [Target] = [
@@ -420,31 +498,10 @@ let topLevel: [Target] = [
         [
             "Support", "Bandwidth", "NIOCore", "Prefetch", "HTTPFront", "Upstream", "ChunkStore",
             "PeerExchange", "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport",
-            "GoProxyCore", "GoGit", "OCIClient", "RegistryCore", "DeltaTransfer", "HostedLog", "Replication",
-            "Hosting", "Logging", "FeatureSettings", "Problems",
+            "GoProxyCore", "GoGit", "OCIClient", "RegistryCore", "DeltaTransfer", "Logging",
+            "FeatureSettings", "Problems", "DequeModule",
         ]),
-    program(
-        "EdgeNode",
-        [
-            "OperatorAPI",
-            "FleetUpgrade", "PeerExchange", "Problems",
-            "HeadOfficeChart", "ClientAdmission",
-            "HeadOfficeSetup",
-            "SiteClients", "FetchPlanning", "MachineClients",
-            "ClientProxy",
-            "ContainerdConfig", "ContentAdmin", "FleetModel", "FleetHeadOffice", "Workloads", "Support",
-            "Holds", "Prefetch", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
-            "NodeEnvironment",
-            "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig", "PullThrough", "OCI", "Warming",
-            "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient",
-            "DeltaTransfer", "HostedLog", "Retention", "Replication", "Hosting", "ProxyFront", "StatusUI",
-            "Selectors", "Bundles", "NodeConfig", "Webhooks", "Backup", "FleetSite", "RegistryCore",
-            "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy", "Vulnerabilities",
-            "ObjectStorage", "BucketStore", "CCryptoSetup", "CHeap", "CVersion", "ArgumentParser",
-            "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "FeatureSettings", "FleetSiteJoin",
-            "FleetPack", "FleetPlan", "NIOSSL", "ZoneCopies", "CopyPlacement",
-            "CCrashReport", "NIOHTTP1",
-        ], compact),
+    program("EdgeNode", ["FleetFeature", "HostingFeature", "NodeCommands"], compact),
 ]
 
 // Helpers that use `@testable import` are test targets, so that release builds leave them out.
@@ -466,20 +523,19 @@ let testSupport: [Target] = [
         ["Support", "Gossip", "ChunkStore", "PeerExchange", "Logging", "NIOCore", "NIOPosix"]
     ),
     tests("ModuleTestSupport", ["Support", "Gossip", "GoModule", "ServerTesting"]),
-    tests("NodeTestSupport", ["Support"]),
+    tests("NodeTestSupport", []),
     tests("ProblemTestSupport", ["Problems", "Logging"]),
     tests(
         "ProxyTestSupport",
         [
             "Support", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "OCI",
-            "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "OCIClient", "HostedLog",
-            "Replication", "Hosting", "ProxyFront", "ModuleTestSupport", "ServerTesting", "Logging",
-            "NIOCore", "NIOPosix", "FeatureSettings",
-        ]
-    ),
+            "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "OCIClient", "ProxyFront",
+            "ModuleTestSupport", "ServerTesting", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
+        ]),
     library("ServerTesting", ["Support", "HTTPFront", "NIOCore", "NIOPosix"]),
     program("StoreCrasher", ["Support", "ChunkStore", "Logging"]),
     tests("StoreTestSupport", ["Support", "ChunkStore", "Logging"], optimized),
+    program("CacheNode", ["NodeCommands"]),
 ]
 
 let testSuites: [Target] = [
@@ -569,31 +625,34 @@ let testSuites: [Target] = [
         "RegistryCoreTests",
         [
             "Support", "Upstream", "ChunkStore", "PullThrough", "OCI", "RegistryCore", "ProxyTestSupport",
-            "Logging",
+            "Logging", "HTTPFront",
         ]),
     tests(
         "DeltaTransferTests",
         [
             "Support", "HTTPFront", "Upstream", "PullThrough", "OCI", "GoModule", "DeltaTransfer",
-            "FetchPlanning", "Gossip", "PeerExchange", "ServerTesting",
+            "FetchPlanning", "Gossip", "PeerExchange", "ServerTesting", "LayerDelta",
         ]),
     tests("IdentityTests", ["Identity", "Gossip", "Access", "FeatureSettings"]),
     tests("SigstoreTests", ["Sigstore", "Support", "Certificates", "NodeTestSupport"]),
     tests(
         "SiteClientsTests",
-        ["SiteClients", "FleetModel", "HTTPFront", "Problems", "RegistryCore", "Support", "ServerTesting"]),
+        [
+            "SiteClients", "FleetModel", "HTTPFront", "Problems", "RegistryCore", "Support", "ServerTesting",
+            "FleetProblems",
+        ]),
     tests("FleetSiteTests", ["FleetSite", "Gossip", "FleetModel", "NodeTestSupport", "Logging"]),
     tests(
         "FleetPlanTests",
         [
             "FleetPlan", "FleetModel", "Support", "Bandwidth", "Gossip", "OCI", "ServerTesting", "NodeConfig",
-            "Problems", "Upstream",
+            "Problems", "Upstream", "FleetProblems", "NodeTrust",
         ]),
     tests(
         "FleetHeadOfficeTests",
         [
             "FleetHeadOffice", "FleetSite", "FleetPlan", "FleetModel", "Support", "Gossip", "NodeTestSupport",
-            "Logging",
+            "Logging", "NodeTrust",
         ]),
     tests("FleetRelayTests", ["FleetRelay", "Support", "Gossip", "NodeTestSupport"]),
     tests("FleetPackTests", ["FleetPack", "Support", "OCI", "NodeTestSupport"]),
@@ -610,20 +669,22 @@ let testSuites: [Target] = [
     tests("ContentPolicyTests", ["ContentPolicy", "Support", "NodeTestSupport", "Logging"]),
     tests(
         "FleetModelTests",
-        ["Support", "Problems", "Certificates", "Gossip", "OCI", "FleetModel", "ServerTesting"]),
+        [
+            "Support", "Problems", "Gossip", "OCI", "FleetModel", "ServerTesting", "FleetProblems",
+            "NodeTrust", "StatusModel",
+        ]),
     tests(
         "FleetSiteJoinTests",
         [
             "Support", "Gossip", "FleetModel", "FleetSiteJoin", "NodeConfig", "NodeEnvironment",
-            "NodeTestSupport",
-            "ServerTesting", "Logging",
+            "NodeTestSupport", "ServerTesting", "Logging", "ClientJoin", "FleetConfig", "NodeTrust",
         ]),
     tests(
         "InputLimitsTests",
-        ["Support", "Gossip", "FleetModel", "FleetHeadOffice", "NodeConfig", "NodeTestSupport"]),
+        ["Support", "Gossip", "FleetModel", "FleetHeadOffice", "NodeConfig", "NodeTestSupport", "NodeTrust"]),
     tests(
         "WorkloadsTests",
-        ["Support", "FeatureSettings", "StatusReport", "Workloads", "ServerTesting", "Problems"]),
+        ["Support", "FeatureSettings", "StatusReport", "Workloads", "ServerTesting", "Problems", "OCI"]),
     tests("PrefetchTests", ["Support", "OCI", "Prefetch"]),
     tests(
         "WarmingTests",
@@ -643,52 +704,59 @@ let testSuites: [Target] = [
     tests(
         "ProxyFrontTests",
         [
-            "Support", "Deflate", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
-            "PullThrough", "OCI", "GoModule", "Access", "Routing", "GoProxyCore", "ProxyFront",
-            "ModuleTestSupport", "ProxyTestSupport", "ServerTesting", "Logging", "NIOCore", "NIOPosix",
-            "FeatureSettings",
+            "Support", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "OCI",
+            "GoModule", "Access", "Routing", "GoProxyCore", "ProxyFront", "ModuleTestSupport",
+            "ProxyTestSupport", "ServerTesting", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
+            "OCIClient",
         ]),
     tests(
         "StatusUITests",
         [
             "HTTPFront", "OCI", "Access", "FleetModel", "StatusReport", "GoGit", "OCIClient", "StatusUI",
-            "ProxyTestSupport", "ServerTesting", "Problems",
+            "ProxyTestSupport", "ServerTesting", "Problems", "FleetPages",
         ]),
     tests("BundlesTests", ["Support", "ChunkStore", "Bundles", "NodeTestSupport"]),
     tests(
         "NodeConfigTests",
         [
             "Support", "HTTPFront", "Upstream", "Routing", "FleetModel", "NodeConfig", "NodeTestSupport",
-            "Problems", "Gossip",
+            "Problems", "Gossip", "FleetConfig", "NodeTrust",
         ]),
     tests(
         "NodeEnvironmentTests",
         ["NodeConfig", "NodeEnvironment", "NodeTestSupport", "OCI", "Support", "Upstream"]),
     tests("NodeLoggingTests", ["Logging", "NodeLogging", "NodeTestSupport", "PullThrough"]),
-    tests("ProblemsTests", ["Problems", "ProblemTestSupport", "Logging"]),
+    tests(
+        "ProblemsTests", ["Problems", "ProblemTestSupport", "Logging", "FleetProblems", "HostingProblems"]),
     tests("ClientProxyTests", ["ClientProxy"]),
     tests("MachineClientsTests", ["MachineClients", "NodeConfig", "OCI", "Support", "NodeTestSupport"]),
-    tests("ContainerdConfigTests", ["ContainerdConfig", "NodeConfig"]),
+    tests("ContainerdConfigTests", ["ContainerdConfig", "NodeConfig", "Problems"]),
     tests(
         "ClientConfigTests",
         [
             "Access", "ClientConfig", "FleetModel", "HTTPFront", "Logging", "NodeConfig", "NodeEnvironment",
-            "NodeTestSupport", "Support",
+            "NodeTestSupport", "Support", "NodeTrust",
         ]),
     tests(
         "EdgeNodeTests",
         [
-            "OperatorAPI", "ContentAdmin", "FleetHeadOffice", "FleetModel",
-            "Support", "Holds", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
-            "NodeEnvironment", "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig", "PullThrough",
-            "OCI", "Prefetch", "Warming", "GoModule", "Access", "Routing", "StatusReport", "HostedLog",
-            "Retention", "Replication", "Hosting", "StatusUI", "Selectors", "Bundles", "NodeConfig",
-            "EdgeNode", "NodeTestSupport", "ServerTesting", "ArgumentParser", "Workloads", "Logging",
-            "NIOCore", "Problems", "ProblemTestSupport",
+            "OperatorAPI", "ContentAdmin", "FleetHeadOffice", "FleetModel", "Support", "Holds", "Bandwidth",
+            "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "NodeEnvironment", "NodeLogging",
+            "NodeCluster", "NodeHealth", "PullThrough", "OCI", "Prefetch", "Warming", "GoModule", "Access",
+            "Routing", "StatusReport", "HostedLog", "Replication", "Hosting", "StatusUI", "Selectors",
+            "Bundles", "NodeConfig", "EdgeNode", "NodeTestSupport", "ServerTesting", "ArgumentParser",
+            "Workloads", "Logging", "NIOCore", "Problems", "ProblemTestSupport", "FleetConfig",
+            "FleetFeature", "FleetPages", "HostingConfig", "HostingFeature", "NodeCommands", "NodeRuntime",
+            "StatusModel",
         ]),
     tests("HeadOfficeSetupTests", ["HeadOfficeSetup"]),
     tests("ClientTests", ["Support", "NodeTestSupport", "ServerTesting", "EdgeNode"]),
     tests("ClusterTests", ["LyingNode", "EdgeNode"]),
+    tests("ClientJoinTests", ["ClientJoin", "NodeConfig", "NodeTrust"]),
+    tests("FleetConfigTests", ["FleetConfig", "NodeConfig"]),
+    tests("FleetPagesTests", ["FleetModel", "FleetPages", "StatusReport"]),
+    tests("HostingConfigTests", ["BucketStore", "NodeCluster"]),
+    tests("NodeTrustTests", ["Certificates", "Gossip", "NodeTrust", "Support"]),
 ]
 
 let folders: KeyValuePairs<String, [Target]> = [
