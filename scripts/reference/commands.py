@@ -110,7 +110,7 @@ def page(root: Info, groups: list[Info]) -> list[str]:
         sys.exit(f"add these commands to CommandIndex.groups: {', '.join(sorted(ungrouped))}")
     shared = shared_options(root)
     blocks = [
-        title("Commands", "the help texts in Sources/EdgeNode/Commands"),
+        title("Commands", "the help texts of the commands"),
         (
             "`edgenode help` lists the common commands, `edgenode help all` lists all of them, and `edgenode help COMMAND` "
             "describes one. Every command accepts `--help` (`-h`) and `--version`. `man edgenode` lists the exit statuses."

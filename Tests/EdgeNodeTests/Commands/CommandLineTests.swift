@@ -5,12 +5,14 @@ import Testing
 @testable import HostingFeature
 @testable import NodeCommands
 
-private let commandNames: [String] = CommandIndex.groups.flatMap { $0.entries.map(\.command) }.map {
+private let commandNames: [String] = programCommands.map {
     $0.configuration.commandName ?? ""
 }
 
 @Suite("The command line")
 struct CommandLineTests {
+    init() { _ = programCommands }
+
     private func parse<Command>(_ words: String..., as type: Command.Type) throws -> Command {
         try #require(try EdgeNodeCommand.parseAsRoot(words) as? Command)
     }

@@ -42,7 +42,7 @@ struct PackagingTests {
 
     @Test func manPageIsValidAndListsEveryCommand() async throws {
         let page = try text("edgenode.1").replacingOccurrences(of: "\\-", with: "-")
-        for command in CommandIndex.groups.flatMap({ $0.entries.map(\.command) }) {
+        for command in programCommands {
             let name = try #require(command.configuration.commandName)
             let isThere = page.split(separator: "\n").contains { line in
                 line.hasPrefix(".B")
