@@ -501,7 +501,7 @@ let topLevel: [Target] = [
             "GoProxyCore", "GoGit", "OCIClient", "RegistryCore", "DeltaTransfer", "Logging",
             "FeatureSettings", "Problems", "DequeModule",
         ]),
-    program("EdgeNode", ["FleetFeature", "HostingFeature", "NodeCommands"], compact),
+    program("EdgeNode", ["FleetFeature", "HostingFeature", "NodeCommands", "NodeRuntime"], compact),
 ]
 
 // Helpers that use `@testable import` are test targets, so that release builds leave them out.

@@ -4,7 +4,7 @@
     select_tests.py --list-parts     prints the parts of `make soak`, with their estimated times
     select_tests.py --verify BUNDLE  fails if the bundle has a test whose name was not found in the sources
 
-The needs are the names of Swift test targets, `edgenode` for scenarios, `Fuzzers`, and `V060`, `LATEST`, `PREVIOUS` and `OLDER` for older
+The needs are the names of Swift test targets, `edgenode` and `CacheNode` for scenarios, `Fuzzers`, and `V060`, `LATEST`, `PREVIOUS` and `OLDER` for older
 releases. A note names the commands that run the other tests which match REGEX.
 """
 
@@ -23,6 +23,7 @@ from suite_schedule import DURATIONS, read_durations
 from suite_selection import SOAK, Selection
 from suite_sources import SCENARIOS, Fuzzers, Scenarios, SwiftBundle
 
+CACHE_NODE = "CacheNode"
 RELEASES = ("V060", "LATEST", "PREVIOUS", "OLDER")
 
 
@@ -38,6 +39,8 @@ def needs(tests: Iterable[str]) -> set[str]:
         if target == "Scenarios":
             text = Path(SCENARIOS, f"{module}.py").read_text()
             found |= {"edgenode", *(name for name in RELEASES if re.search(rf"\b({name}|needs_{name.lower()})\b", text))}
+            if CACHE_NODE in text:
+                found.add(CACHE_NODE)
         else:
             found.add(target)
     return found

@@ -13,6 +13,7 @@ build_needs() {
             scripts/swift-build.sh debug --product edgenode
             sources+=(--scenarios .build/debug/edgenode)
             ;;
+        CacheNode) scripts/swift-build.sh debug --product CacheNode ;;
         Fuzzers) sources+=(--fuzzers) ;;
         V060 | LATEST | PREVIOUS | OLDER) ;;
         *) test_targets+=("$need") ;;
