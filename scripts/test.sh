@@ -80,7 +80,9 @@ else
     fi
 fi
 step "waiting for the test setup" finish setup "The test setup failed."
-limits=(--seconds 1500)
+# The limit only ends a suite that hangs. It is generous for slow machines, but CI has little time to spare.
+limits=(--seconds 3600)
+[ "${CI:-}" != true ] || limits=(--seconds 1500)
 v060=${EDGENODE_V060:-} latest=${EDGENODE_LATEST:-} previous=${EDGENODE_PREVIOUS:-} older=${EDGENODE_OLDER:-}
 if has_target soak; then
     # Outside of their parts, the longest suites need two hours of CPU time, and share the processors with three others.
