@@ -58,7 +58,7 @@ package struct FleetFeature: Feature {
         let logger = output.logger("fleet")
         let sites = await InventoryStore(
             directory: DataDirectory(configuration.node.dataDirectory).fleet, logger: logger)
-        await NodeTokenService(configuration, cluster: persistent.cluster).hashStoredSecrets(logger: logger)
+        await FleetPart.admit(sites, to: serving)
         return try await FileBytes.onThread {
             FleetPart(serving, sites: sites, settings: settings, records: records(for: configuration))
         }

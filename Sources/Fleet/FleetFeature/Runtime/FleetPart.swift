@@ -22,7 +22,6 @@ final class FleetPart: NodePart {
         let nodeTokens: NodeTokenService
 
         init(_ serving: ServingComponents, _ parts: FleetParts) {
-            serving.clients.accessControls.access.connect(sites: parts.sites)
             enrollment = EnrollmentService(serving.configuration, over: parts)
             nodeTokens = NodeTokenService(serving.configuration, cluster: parts.persistent.cluster)
         }
@@ -92,8 +91,13 @@ final class FleetPart: NodePart {
         }
     }
 
-    func finishReload(_ configuration: NodeConfiguration) async {
-        await joining.nodeTokens.hashStoredSecrets(logger: parts.persistent.output.logger("fleet"))
+    func prepare(_ next: ServingComponents) async { await Self.admit(parts.sites, to: next) }
+
+    /// Lets the access rules accept the sites' logins, and replaces the secrets of earlier invitations with hashes.
+    static func admit(_ sites: InventoryStore, to serving: ServingComponents) async {
+        serving.clients.accessControls.access.connect(sites: sites)
+        let tokens = NodeTokenService(serving.configuration, cluster: serving.persistent.cluster)
+        await tokens.hashStoredSecrets(logger: serving.persistent.output.logger("fleet"))
     }
 
     func run(in node: RunningNode) async {

@@ -1,3 +1,4 @@
+import FleetConfig
 import FleetModel
 import NodeConfig
 import NodeTrust

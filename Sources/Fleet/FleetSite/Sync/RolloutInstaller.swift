@@ -2,6 +2,7 @@ import Access
 import Bandwidth
 import ChunkStore
 import DeltaTransfer
+import FleetConfig
 import FleetModel
 import FleetPlan
 import Gossip

@@ -36,8 +36,8 @@ struct HostingPart: NodePart {
         if let check = await host.service.space.check() { status.checks = (status.checks ?? []) + [check] }
     }
 
-    func prepare(for configuration: NodeConfiguration) async throws {
-        try await host.service.content.configure(configuration.hostedTables(of: node))
+    func prepare(_ next: ServingComponents) async throws {
+        try await host.service.content.configure(next.configuration.hostedTables(of: node))
     }
 
     func finishReload(_ configuration: NodeConfiguration) async { await host.health.configure(configuration) }

@@ -297,7 +297,7 @@ package final class NodeComponents: Sendable {
             next = try await ServingComponents(
                 configuration, secrets: secrets, clients: clients, over: persistent)
             try await prepare()
-            for part in parts { try await part.prepare(for: configuration) }
+            for part in parts { try await part.prepare(next) }
             try persistent.store.applyLimits(of: configuration.storeConfiguration)
         } catch {
             await clients.close()

@@ -25,8 +25,8 @@ package protocol NodePart: Sendable {
     /// Each returns when the node has to restart, or with nil if its task is canceled.
     var restartTriggers: [RestartWatcher.Trigger] { get }
 
-    /// The first step of a reload. An error refuses the configuration.
-    func prepare(for configuration: NodeConfiguration) async throws
+    /// The first step of a reload, before `next` serves. An error refuses its configuration.
+    func prepare(_ next: ServingComponents) async throws
 
     /// Follows a change of the node. It must not wait.
     func handle(_ event: NodeEvent)
@@ -40,7 +40,7 @@ extension NodePart {
     package func prepareToServe() async {}
     package var restartTriggers: [RestartWatcher.Trigger] { [] }
     package func maintain(_ serving: ServingComponents) async {}
-    package func prepare(for configuration: NodeConfiguration) async throws {}
+    package func prepare(_ next: ServingComponents) async throws {}
     package func handle(_ event: NodeEvent) {}
     package func finishReload(_ configuration: NodeConfiguration) async {}
 }
