@@ -31,9 +31,9 @@ extension Evictor {
         let now = environment.clock.milliseconds()
         let victims = try await index.readers.read { connection in
             try unused.filter { row in
-                // The zone may be using it through another node.
+                // The zone may be using it through another node. This node's own pull ends a moment after `row.used`.
                 let use = try self.uses.use(of: row, in: connection)
-                return try !(use.last > row.used && ValueRule.isInUse(use, at: now))
+                return try !(use.last - row.used >= ContentUse.pullGap && ValueRule.isInUse(use, at: now))
                     && !self.isBusy(row.digest) && connection.isEvictable(row, by: known)
             }
         }

@@ -47,6 +47,26 @@ struct ShortageTests {
         }
     }
 
+    /// A slow commit records a blob's own pull a moment after its arrival.
+    @Test(arguments: [(Int64(200), true), (60_000, false)])
+    func makesRoomUnlessTheZoneHasPulledAgain(delay: Int64, hasRoom: Bool) async throws {
+        let directory = TestDirectory()
+        let time = TestClock()
+        let store = try await directory.open(clock: time.clock) { $0.smallObjectLimit = 1024 }
+        var uses: [Digest: ContentUse] = [:]
+        for (number, layer) in Self.layers.enumerated() {
+            let digest = try await store.publish(layer, ["build/\(number)"])
+            uses[digest] = ContentUse(last: time.clock.milliseconds() + delay, count: 2)
+            time.advance(.seconds(3600))
+        }
+        try await store.merge(uses: uses)
+        var configuration = store.configuration
+        configuration.capacity = Int64(Double(store.usedBytes + Self.size / 4) / configuration.highWater)
+        try store.applyLimits(of: configuration)
+        #expect(try await store.makeRoomSparingUsedContent(for: Self.size / 2) == hasRoom)
+        await store.close()
+    }
+
     @Test func deduplicatesOnlyUnusedContentAndOnlyWhenSpaceIsShort() async throws {
         let builds = try await Builds()
         let log = EventLog(builds.store)
