@@ -121,14 +121,16 @@ let package = Package(
             name: "Problems", dependencies: ["Support", .product(name: "Logging", package: "swift-log")],
             swiftSettings: settings),
         .target(name: "HostingProblems", dependencies: ["Problems"], swiftSettings: settings),
-.target(name: "FleetProblems", dependencies: ["Problems", "HostingProblems"], swiftSettings: settings),
-.target(name: "StatusModel", dependencies: ["Support", "Problems"], swiftSettings: settings),
+        .target(
+            name: "FleetProblems", dependencies: ["Problems", "HostingProblems"], swiftSettings: settings),
+        .target(name: "StatusModel", dependencies: ["Support", "Problems"], swiftSettings: settings),
         .target(
             name: "NodeTrust", dependencies: ["Support", "Certificates", "Gossip"], swiftSettings: settings),
         .target(
             name: "FleetModel",
             dependencies: [
-                "StatusModel", "Support", "Problems", "Bandwidth", "Certificates", "Gossip", "NodeTrust", "OCI", "FleetProblems",
+                "StatusModel", "Support", "Problems", "Bandwidth", "Certificates", "Gossip", "NodeTrust",
+                "OCI", "FleetProblems",
             ],
             swiftSettings: settings),
         // Only the format of sealed requests.

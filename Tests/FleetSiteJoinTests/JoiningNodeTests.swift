@@ -19,6 +19,9 @@ struct JoiningNodeTests {
     private static let memberList = "cluster = { secret_file = \"/secret\", member = [{ key = \"\(key)\" }] }"
     private static let parent = "upstream.parent = \"https://hq.test\""
 
+    /// Saving an enrollment validates it with the sections of the program.
+    init() { SectionList.installed = .ofSite }
+
     private func enrollment(key: String, login: String = "login") -> SiteEnrollment {
         let profile = SiteProfile(
             site: SiteRecord(id: "1", name: "shop"),

@@ -3,11 +3,14 @@
 import re
 import subprocess
 from pathlib import Path
+from unittest import mock
 
-from harness import PROGRAM, ROOT, Scenario
+from client_nodes import enrollment, member_in_use
+from harness import PROGRAM, ROOT, Scenario, wait_until
 from other_programs import run_scenarios
 from requirements import needs_root, needs_tools
 from story_clients import GO_RELEASE
+from test_client_nodes import Tills
 
 CACHE_NODE = str(Path(PROGRAM).resolve().with_name("CacheNode"))
 
@@ -44,8 +47,27 @@ class Loopback(Scenario):
     def test_copies_outlast_the_node_that_fetched_them(self):
         run_scenarios(self, CACHE_NODE, ["test_zone_copies.Outage.test_three_nodes_serve_everything_without_the_one_that_fetched_it"])
 
-    def test_a_client_node_joins_and_changes_its_member(self):
-        run_scenarios(self, CACHE_NODE, ["test_client_nodes.SeveralMembers.test_a_seed_list_cluster"])
+
+class ClientNode(Tills):
+    def setUp(self):
+        super().setUp()
+        # These settings are in the fleet's section.
+        for module in "sites", "client_nodes":
+            self.enterContext(mock.patch(f"{module}.FAST", ""))
+
+    def node(self, *arguments):
+        node = super().node(*arguments)
+        node.program = CACHE_NODE
+        return node
+
+    def test_it_joins_and_pulls_through_the_member_that_is_left(self):
+        till = self.till(self.seed_list_site(2, self.public))
+        self.pull(till, *self.publish("first"))
+        ports = {member.port: member for member in self.members}
+        wait_until(lambda: {f"127.0.0.1:{port}" for port in ports} <= set(enrollment(till)["addresses"]), "the till knows both members")
+        ports.pop(member_in_use(till)).stop()
+        self.pull(till, *self.publish("second"))
+        self.assertEqual([member_in_use(till)], list(ports))
 
 
 @needs_root
