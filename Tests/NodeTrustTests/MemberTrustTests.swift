@@ -1,7 +1,7 @@
 import Certificates
-import NodeTrust
 import FoundationEssentials
 import Gossip
+import NodeTrust
 import Support
 import Testing
 
