@@ -94,7 +94,7 @@ class Scenarios(Source):
         self.environment |= {name: value for name in SCENARIO_OPTIONS if (value := os.environ.get(name))}
         # Swift's toolchain, which links the release program, is often installed outside of /usr.
         if clang := shutil.which("clang"):
-            self.environment["TEST_CLANG"] = os.path.abspath(clang)
+            self.environment["TEST_CLANG"] = os.environ.get("TEST_CLANG", os.path.abspath(clang))
         if os.environ.get("EDGENODE_SOAK") == "1":
             self.environment["EDGENODE_SOAK"] = "1"
 
