@@ -1,12 +1,16 @@
 """The cache works without hosting and the fleet: scenarios of seed-list clusters pass with CacheNode, which links only that layer."""
 
+import os
 import re
+import shutil
 import subprocess
+import tempfile
 from pathlib import Path
 from unittest import mock
 
 from client_nodes import enrollment, member_in_use
 from harness import PROGRAM, ROOT, Scenario, wait_until
+from machines import build_package
 from other_programs import run_scenarios
 from requirements import needs_root, needs_tools
 from story_clients import GO_RELEASE
@@ -72,5 +76,16 @@ class ClientNode(Tills):
 
 @needs_root
 class Machines(Scenario):
+    def package(self):
+        """Replaces the program in edgenode's package, because building one needs a command of the fleet."""
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
+        tree, package = folder / "tree", folder / "edgenode_cache.deb"
+        subprocess.run(["dpkg-deb", "--raw-extract", build_package(self), tree], check=True)
+        (tree / "usr/bin/edgenode").unlink()
+        shutil.copy(CACHE_NODE, tree / "usr/bin/edgenode")
+        subprocess.run(["dpkg-deb", "-Znone", "--build", tree, package], check=True, capture_output=True)
+        return package
+
     def test_go_containerd_docker_and_podman_during_an_outage(self):
+        self.enterContext(mock.patch.dict(os.environ, TEST_PACKAGE=str(self.package())))
         run_scenarios(self, CACHE_NODE, ["test_three_machines.ThreeMachines"])
