@@ -56,7 +56,8 @@ struct ShortageTests {
         var uses: [Digest: ContentUse] = [:]
         for (number, layer) in Self.layers.enumerated() {
             let digest = try await store.publish(layer, ["build/\(number)"])
-            uses[digest] = ContentUse(last: time.clock.milliseconds() + delay, count: 2)
+            let age = Int64(Self.layers.count - number) * 3_600_000
+            uses[digest] = ContentUse(last: delay - age, count: 2)
             time.advance(.seconds(3600))
         }
         try await store.merge(uses: uses)
