@@ -40,7 +40,9 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
     package init() {}
 
     /// Runs the command in the process's arguments, in a program with these layers above the cache.
-    package static func main(features: [any Feature.Type]) async {
+    ///
+    /// It must begin on the main thread, which alone can restore the process's name and change its user.
+    @MainActor package static func main(features: [any Feature.Type]) async {
         Features.install(features)
         crash_report_install(edgenode_version())
         RuntimeTypes.instantiate()
