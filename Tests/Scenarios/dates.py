@@ -35,6 +35,11 @@ def machine_time() -> float:
     return time.time() - int(SHIFT.get(OFFSET, 0))
 
 
+def preload(environment: dict[str, str], library: Path | None) -> None:
+    """Loads this library into a program instead of the previous one, and keeps the test's own shift."""
+    environment["LD_PRELOAD"] = " ".join(filter(None, (library and str(library), SHIFT.get("LD_PRELOAD"))))
+
+
 def skip_when_ahead(reason: str) -> None:
     """Skips the current test under scripts/ahead.sh, unless it runs at the date of its fixtures."""
     if SHIFT and FIXTURES not in os.environ:

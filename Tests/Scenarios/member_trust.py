@@ -16,7 +16,7 @@ from ports import free_port
 from rollouts import key_of
 from sites import ask_tls
 from test_client_authority import AuthorityScenario
-from test_site_agreement import set_clock
+from test_site_agreement import reset_clock, set_clock
 from upstreams import Image, Registry
 
 DAY = 86_400
@@ -76,7 +76,7 @@ class TrustScenario(AuthorityScenario):
         if legacy:
             accept_legacy_clients(node)
         node.join_token = node.command("cluster", "invite", "--reusable", *options).stdout.strip()
-        node.environment.pop("LD_PRELOAD", None)
+        reset_clock(node)
         node.start()
         return node
 

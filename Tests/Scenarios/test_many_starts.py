@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 from urllib.parse import urlsplit
 
+from dates import preload
 from harness import Scenario, wait_until
 from layer_updates import Tunnel
 from sites import SiteScenario
@@ -52,7 +53,7 @@ class Starts(Scenario):
     def delay_metadata(self, node):
         library = node.folder / "delays.so"
         subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, node.write("delays.c", DELAYS)], check=True)
-        node.environment["LD_PRELOAD"] = str(library)
+        preload(node.environment, library)
 
     def restart_and_pull(self, node):
         """The pulls make the node open its first connections at the same time."""

@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import unquote
 
 from checksum_database import ChecksumDatabase
+from dates import preload
 from full_stores import FullStores
 from harness import token, token_table, wait_until
 from layer_updates import Balancer, UpdateScenario, below, layers, metric
@@ -111,7 +112,8 @@ class ModuleDeltas(FullStores, UpdateScenario):
         office, shop = self.node(self.tables), self.node()
         library = shop.folder / "slow.so"
         subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, shop.write("slow.c", SLOW_DISK)], check=True)
-        shop.environment.update(LD_PRELOAD=str(library), SLOW_IF_EXISTS=str(shop.folder / "slow"))
+        preload(shop.environment, library)
+        shop.environment["SLOW_IF_EXISTS"] = str(shop.folder / "slow")
         shop.configure(below(f"http://127.0.0.1:{office.port}") + self.rules)
         shop.start()
         self.get(office, "v1.0.0", added=300_000)

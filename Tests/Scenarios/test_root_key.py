@@ -13,7 +13,7 @@ from member_trust import DAY
 from requirements import V060, needs_v060
 from rollouts import key_of
 from test_cluster_setup import alive, findings, peers
-from test_site_agreement import set_clock
+from test_site_agreement import reset_clock, set_clock
 from test_withheld_content import (
     HOST,
     PAYROLL,
@@ -287,7 +287,7 @@ class NewCluster(SeedList):
         self.assertIn("--zone oslo --role private", third.command("join", "-", "--replace", stdin=elsewhere, check=False).stderr)
         set_clock(third, 8 * DAY)
         self.assertIn("expired", third.command("join", output["token"], "--replace", check=False).stderr)
-        del third.environment["LD_PRELOAD"]
+        reset_clock(third)
         self.assertEqual((peers(third)["cluster"], (third.folder / "join.token").read_text()), (earlier, self.join_token))
 
         third.stop()

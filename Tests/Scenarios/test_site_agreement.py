@@ -5,7 +5,7 @@ import shutil
 import subprocess
 
 from client_nodes import data_directory, problems
-from dates import at_date_of
+from dates import at_date_of, preload
 from harness import ROOT, wait_until
 from layer_updates import APP, Link, below
 from requirements import LATEST, needs_latest
@@ -31,6 +31,11 @@ def set_clock(node, seconds):
     library = node.folder / "clock.so"
     subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, ROOT / "scripts/cluster/clock.c"], check=True)
     node.environment.update(LD_PRELOAD=str(library), CLOCK_OFFSET=str(seconds))
+
+
+def reset_clock(node):
+    node.environment.pop("CLOCK_OFFSET", None)
+    preload(node.environment, None)
 
 
 class HandScenario(RolloutScenario):
