@@ -77,7 +77,9 @@ def ballast_store() -> Path:
     """A store with 48 MiB of blobs that no test uses. All tests of one build share it."""
     folder = ROOT / ".build/ballast"
     folder.mkdir(parents=True, exist_ok=True)
-    store = folder / f"store-{Path(PROGRAM).stat().st_mtime_ns}"
+    # A test at another date sees other seconds in the program's time.
+    program = Path(PROGRAM).stat()
+    store = folder / f"store-{program.st_size}-{program.st_mtime_ns % 10**9}"
     with open(folder / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not store.exists():
