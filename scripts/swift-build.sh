@@ -13,9 +13,9 @@ case $configuration in
 debug | threads)
     optimization=-O0
     if [ "$configuration" = threads ]; then
-        annotations=$root/.build-tsan/tsan-mutex.o
+        annotations=$root/.build-tsan/tsan-annotations.o
         mkdir -p .build-tsan
-        [ "$annotations" -nt scripts/tsan-mutex.c ] || clang -O1 -fPIC -c scripts/tsan-mutex.c -o "$annotations"
+        [ "$annotations" -nt scripts/tsan-annotations.c ] || clang -O1 -fPIC -c scripts/tsan-annotations.c -o "$annotations"
         flags+=(--scratch-path .build-tsan --sanitize thread -Xlinker "$annotations")
     fi
     # Each module is compiled as a whole, which takes less CPU time. The incremental mode also misses that a struct of
