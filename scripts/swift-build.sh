@@ -13,9 +13,10 @@ case $configuration in
 debug | threads)
     optimization=-O0
     if [ "$configuration" = threads ]; then
-        annotations=$root/.build-tsan/tsan-annotations.o
+        # SwiftPM links again only if the object's name changes.
+        annotations=$root/.build-tsan/annotations-$(cksum <scripts/tsan-annotations.c | tr ' ' -).o
         mkdir -p .build-tsan
-        [ "$annotations" -nt scripts/tsan-annotations.c ] || clang -O1 -fPIC -c scripts/tsan-annotations.c -o "$annotations"
+        [ -e "$annotations" ] || clang -O1 -fPIC -c scripts/tsan-annotations.c -o "$annotations"
         flags+=(--scratch-path .build-tsan --sanitize thread -Xlinker "$annotations")
     fi
     # Each module is compiled as a whole, which takes less CPU time. The incremental mode also misses that a struct of
