@@ -1,4 +1,4 @@
-// Tells the thread sanitizer about two kinds of synchronization that it cannot see, because they are in Swift's libraries:
+// Tells the thread sanitizer about synchronization that it cannot see, because it is in Swift's libraries, such as
 // contended locks of a Mutex, and continuations that are resumed before their task has suspended. It would report both as races.
 // swift-build.sh links this file into the sanitized programs, whose definitions take precedence over the library's.
 #define _GNU_SOURCE
@@ -72,3 +72,6 @@ SWIFT void swift_task_dealloc(void *frame) {
     acquire_task();
     library_dealloc(frame);
 }
+
+// SwiftNIO reuses a buffer once its last reader has released it. The sanitizer does not see reference counts.
+const char *__tsan_default_suppressions(void) { return "race:modifyIfUniquelyOwned\n"; }
