@@ -356,8 +356,18 @@ public final class GossipService: Sendable {
         let reply = await answer(in: \.replies, orIfStopped: []) {
             .exchangeRequest(bytes, from: node, token: $0)
         }
+        await forgetRejection(by: node)
         if !DatagramBatch.isBatch(bytes) { await file.finish(within: .seconds(1)) }
         return reply
+    }
+
+    /// A member that sends a request has accepted this node in the handshake. Having met, the two may not connect in
+    /// the other direction for a long time.
+    private func forgetRejection(by node: NodeID) async {
+        guard !refusedBy.isEmpty, let member = await certifiedRecord(of: node) else { return }
+        objections.withLock { objections in
+            for endpoint in member.record.endpoints { objections[endpoint] = nil }
+        }
     }
 
     /// Returns the time since a member's last datagram over UDP, or nil if none has arrived.

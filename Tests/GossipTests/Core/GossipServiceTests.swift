@@ -30,6 +30,18 @@ struct GossipServiceTests {
         }
     }
 
+    /// Rejects the first request. Later ones do not arrive, so they cannot withdraw the rejection.
+    private final class RejectingLine: ExchangeTransport {
+        private let hasRejected = Atomic(false)
+
+        func exchange(
+            _ bytes: [UInt8], with endpoint: Endpoint, expecting: NodeID?
+        ) async throws(ExchangeFailure) -> (NodeID, [UInt8]) {
+            let isFirst = !hasRejected.exchange(true, ordering: .relaxed)
+            throw ExchangeFailure(isFirst ? "not a member" : "unreachable", isRefusal: isFirst)
+        }
+    }
+
     /// Waits for events of one service.
     private final class Watch: Sendable {
         let stream: AsyncStream<GossipEvent>
@@ -135,6 +147,23 @@ struct GossipServiceTests {
         await first.wait { $0 == .left(other.credentials.id) }
         await one.stop()
         #expect(await one.ask(id, wantsLease: true).lease == .unreachable)
+    }
+
+    @Test func requestFromSeedEndsItsEarlierRejection() async throws {
+        let seed = try await bind(try cluster.credentials(), "seed")
+        let newcomer = try await bind(try cluster.credentials(), "newcomer", seeds: [seed.endpoint])
+        let seedEvents = Watch(seed)
+        let newcomerEvents = Watch(newcomer)
+        newcomer.begin(with: RejectingLine())
+        await newcomerEvents.wait { if case .seedFailed = $0 { true } else { false } }
+        #expect(newcomer.refusedBy == [seed.endpoint: "not a member"])
+
+        begin(seed)
+        seed.setAddresses([seed.endpoint], seeds: [.init(endpoint: newcomer.endpoint)])
+        await seedEvents.wait { $0 == .joined(newcomer.credentials.id) }
+        #expect(newcomer.refusedBy.isEmpty)
+        await newcomer.stop()
+        await seed.stop()
     }
 
     @Test func persistsBootCountInPrivateFileBeforeUse() async throws {
