@@ -87,7 +87,7 @@ class Comparison(unittest.TestCase):
         self.office.install_program()
         self.office.run("cat >/etc/edgenode/conf.d/sumdb.toml", self.world.checksums.table)
         self.office.run("edgenode setup --name hq.corp.example --site-scope rollouts")
-        self.office.run(recipe("docs/sites.md", "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
+        self.office.run(recipe("docs/fleet/sites.md", "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
         self.node = self.boot("node", self.shop)
         self.world.connect(self.node)
         self.node.install_program()

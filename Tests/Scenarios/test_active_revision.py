@@ -1,4 +1,4 @@
-"""A node repairs and checks its active revision, whatever the newest one does (docs/rollouts.md#follow-a-rollout)."""
+"""A node repairs and checks its active revision, whatever the newest one does (docs/fleet/rollouts.md#follow-a-rollout)."""
 
 import random
 import time

@@ -1,4 +1,4 @@
-"""Runs examples/ansible twice with Ansible and ssh, as docs/sites.md says."""
+"""Runs examples/ansible twice with Ansible and ssh, as docs/fleet/sites.md says."""
 
 import json
 import re
@@ -33,7 +33,7 @@ class Playbook(unittest.TestCase):
         control.put("edgenode.deb", build_package(self).read_bytes())
         control.run("chmod 1777 /tmp && echo example >password && ssh-keyscan " + " ".join(f"{name}.corp.example" for name in HOSTS) + " >~/.ssh/known_hosts")
         setup = "export LC_ALL=C.UTF-8 ANSIBLE_PIPELINING=1 ANSIBLE_VAULT_PASSWORD_FILE=password\n"
-        secrets, play = re.split("(?m)^(?=ansible-playbook)", recipe("docs/sites.md", "With Ansible"))
+        secrets, play = re.split("(?m)^(?=ansible-playbook)", recipe("docs/fleet/sites.md", "With Ansible"))
         control.run(setup + secrets)
 
         def run():

@@ -1,4 +1,4 @@
-"""Follows docs/backup.md, and checks that an import into a hosted registry is a push."""
+"""Follows docs/hosting/backup.md, and checks that an import into a hosted registry is a push."""
 
 import hashlib
 import io

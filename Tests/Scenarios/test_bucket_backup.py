@@ -1,4 +1,4 @@
-"""Backups in a bucket, and backups of a node that has a bucket (docs/backup.md)."""
+"""Backups in a bucket, and backups of a node that has a bucket (docs/hosting/backup.md)."""
 
 import contextlib
 import threading

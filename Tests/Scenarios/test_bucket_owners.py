@@ -1,4 +1,4 @@
-"""Who may change a bucket (docs/hosting.md#share-a-bucket)."""
+"""Who may change a bucket (docs/hosting/hosting.md#share-a-bucket)."""
 
 import tarfile
 import time

@@ -1,4 +1,4 @@
-"""Runs the recipes of "Roll out from CI" in docs/rollouts.md, with the CI image, docker, podman and a head office."""
+"""Runs the recipes of "Roll out from CI" in docs/fleet/rollouts.md, with the CI image, docker, podman and a head office."""
 
 import json
 import re
@@ -14,7 +14,7 @@ from machines import Machine, recipe
 from networks import Network
 from requirements import needs_root, needs_tools
 
-PAGE, OFFICE = "docs/rollouts.md", "edge.corp.example:4890"
+PAGE, OFFICE = "docs/fleet/rollouts.md", "edge.corp.example:4890"
 # The machines have no bridge for containers.
 HOST_NETWORK = 'docker() { command docker "$1" --network host "${@:2}"; }\n'
 

@@ -93,7 +93,7 @@ class Table(unittest.TestCase):
             grant = "private"
             {self.checksums.table}"""
         office.run("cat >/etc/edgenode/conf.d/go.toml", settings)
-        office.run(recipe("docs/sites.md", "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
+        office.run(recipe("docs/fleet/sites.md", "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
         return output
 
     def push(self, ci, reference, login):

@@ -1,4 +1,4 @@
-"""Follows docs/rollouts.md with systemd, docker and Docker Compose."""
+"""Follows docs/fleet/rollouts.md with systemd, docker and Docker Compose."""
 
 import json
 import re
@@ -10,7 +10,7 @@ from machines import Machine, recipe
 from registry_machine import PASSWORD, start_registry
 from requirements import needs_root, needs_tools
 
-PAGE = "docs/rollouts.md"
+PAGE = "docs/fleet/rollouts.md"
 COMPOSE = (ROOT / ".cache/compose/bin").resolve()
 HOST, REGISTRY = "edge.corp.example:4890", "registry.corp.example"
 WORKING = ": >/ready; trap exit TERM; sleep 3600 & wait"
@@ -66,7 +66,7 @@ class ComposeRelease(unittest.TestCase):
         self.office.run(f"echo {self.office.address} {REGISTRY} >>/etc/hosts")
         start_registry(self.office, self.office.address, [REGISTRY], [self.office], has_login=True)
         self.office.run(f"systemctl restart docker edgenode && docker login -u edge --password-stdin {REGISTRY}", PASSWORD)
-        self.office.run(recipe("docs/sites.md", "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
+        self.office.run(recipe("docs/fleet/sites.md", "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
         self.shop.run(step("Install the runner").replace("site/stack", f"{REGISTRY}/retail/stack"))
         wait_until(lambda: "waiting for revisions" in self.shop.run("journalctl -u edgenode-run@till"), "the runner starts")
         self.assertRegex(self.release(1, WORKING, f"{REGISTRY}/retail"), "released\n$", self.shop.run("journalctl -u edgenode-run@till"))

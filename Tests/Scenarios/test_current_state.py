@@ -1,4 +1,4 @@
-"""A command that asks for the current state gets it, or fails (docs/reference/rollouts.md, "Resolving names")."""
+"""A command that asks for the current state gets it, or fails (docs/fleet/reference/rollouts.md, "Resolving names")."""
 
 import json
 

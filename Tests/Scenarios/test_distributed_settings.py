@@ -1,4 +1,4 @@
-"""A node applies the head office's settings, and goes back if they cut its link (docs/sites.md)."""
+"""A node applies the head office's settings, and goes back if they cut its link (docs/fleet/sites.md)."""
 
 import fcntl
 import json

@@ -211,7 +211,7 @@ class Restored(OfficeScenario):
 
 class Replicated(OfficeScenario):
     def setUp(self):
-        """Follows docs/sites.md."""
+        """Follows docs/fleet/sites.md."""
         hq = self.head_office(FAST)
         hq.stop()
         hq.environment["EDGENODE_CLUSTER_LISTEN"] = f"127.0.0.1:{free_port()}"

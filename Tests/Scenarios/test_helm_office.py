@@ -162,7 +162,7 @@ class Operations(unittest.TestCase):
         """The manual's nginx stands in for an ingress controller, and connects to the Service as the Ingress says."""
         self.office.upgrade(headOffice={"ingress": {"enabled": True}})
         service = self.office.api("GET", f"/api/v1/namespaces/{NAMESPACE}/services/edgenode")["spec"]
-        server = recipe("docs/sites.md", "nginx")
+        server = recipe("docs/fleet/sites.md", "nginx")
         server = re.sub(r"proxy_pass .*", f"proxy_pass http://{service['clusterIP']}:{service['ports'][0]['port']};", server)
         server = re.sub(r"proxy_ssl_.*", "", server).replace("/etc/ssl/private/registry.pem", "/run/proxy.pem")
         paths = "".join(f"{kind}_temp_path /run/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
@@ -217,7 +217,7 @@ class Fleet(ChartScenario):
         self.office.wait_for("site show shop-oslo --json", lambda output: len(json.loads(output)["sites"][0]["nodes"]) == 2)
 
     def deploy(self, version):
-        manifest = recipe("docs/rollouts.md", "In an init container")
+        manifest = recipe("docs/fleet/rollouts.md", "In an init container")
         manifest = manifest.replace("hq.corp.example:4890/site/till:1.4", app(version))
         # The cluster has no DNS.
         address = self.cluster.api("GET", "/api/v1/namespaces/edgenode/services/edgenode")["spec"]["clusterIP"]

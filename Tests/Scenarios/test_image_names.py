@@ -1,4 +1,4 @@
-"""The DNS name of hosted registries in requests, commands and sources (docs/hosting.md)."""
+"""The DNS name of hosted registries in requests, commands and sources (docs/hosting/hosting.md)."""
 
 import json
 import shutil

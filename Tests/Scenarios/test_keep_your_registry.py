@@ -1,4 +1,4 @@
-"""Follows docs/sites.md with docker-registry, systemd and real clients."""
+"""Follows docs/fleet/sites.md with docker-registry, systemd and real clients."""
 
 import re
 import unittest
@@ -10,7 +10,7 @@ from networks import Network, ShopNetwork
 from registry_machine import PASSWORD, start_registry
 from requirements import needs_root, needs_tools
 
-PAGE = "docs/sites.md"
+PAGE = "docs/fleet/sites.md"
 REGISTRY, IMAGE = "registry.corp.example", "registry.corp.example/retail/pos:1"
 # This is how docker and HTTP Basic authentication encode the login.
 ENCODED_LOGIN = "ZWRnZTpwdWxsLW9ubHktNGY3YzFl"

@@ -1,4 +1,4 @@
-"""Bad revisions never displace a site's last good release (docs/rollouts.md#the-last-good-release)."""
+"""Bad revisions never displace a site's last good release (docs/fleet/rollouts.md#the-last-good-release)."""
 
 import json
 import random

@@ -1,4 +1,4 @@
-"""Runs the examples of docs/backup.md."""
+"""Runs the examples of docs/hosting/backup.md."""
 
 import re
 import subprocess
@@ -69,6 +69,6 @@ class Backup(BucketChapter):
             ship.run(f"curl -fsS http://127.0.0.1:4890/v2/{image}")
 
     def test_chapter(self):
-        self.page, old = self.chapter("backup"), self.machine("hq")
+        self.page, old = self.chapter("hosting/backup"), self.machine("hq")
         self.back_up_and_restore(old)
         self.carry_bundle(self.replace_head_office(old, self.machine("oslo-1", self.site())), old.get("app.tar"))

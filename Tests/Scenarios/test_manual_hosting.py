@@ -1,4 +1,4 @@
-"""Runs the examples of docs/hosting.md."""
+"""Runs the examples of docs/hosting/hosting.md."""
 
 import re
 
@@ -92,7 +92,7 @@ class Hosting(BucketChapter):
         page.eventually(hq.run, "Queued pushes")
 
     def test_chapter(self):
-        self.page, self.hq = self.chapter("hosting"), self.machine("hq")
+        self.page, self.hq = self.chapter("hosting/hosting"), self.machine("hq")
         self.host_images()
         self.delete_content()
         self.replicate()

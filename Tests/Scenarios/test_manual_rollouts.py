@@ -1,4 +1,4 @@
-"""Runs the examples of docs/rollouts.md with a head office and two shops."""
+"""Runs the examples of docs/fleet/rollouts.md with a head office and two shops."""
 
 import random
 from functools import partial
@@ -16,7 +16,7 @@ PROGRAM = "#!/bin/sh\n[ ! -e /run/broken ] || { echo 'container till-till-1 is u
 
 class Rollouts(FleetChapter):
     def test_the_examples(self):
-        self.page = self.chapter("rollouts")
+        self.page = self.chapter("fleet/rollouts")
         self.oslo, self.bergen = self.shop("oslo"), self.shop("bergen")
         self.hq.run("edgenode site config shop-bergen --set store.capacity=64MiB")
         self.release_updates()

@@ -1,4 +1,4 @@
-"""Runs the examples of docs/sites.md. The head office's machine also plays CI and the company's registry."""
+"""Runs the examples of docs/fleet/sites.md. The head office's machine also plays CI and the company's registry."""
 
 import re
 from functools import partial
@@ -19,7 +19,7 @@ def token_in(output):
 @needs_tools("clients/usr/bin/docker-registry")
 class Sites(ChapterScenario):
     def test_chapter(self):
-        self.page = page = self.chapter("sites")
+        self.page = page = self.chapter("fleet/sites")
         self.office, self.shop = office, shop = self.machine("hq"), self.machine("oslo-1", self.site())
         self.internet.names.update({"edge.corp.example": office.address, REGISTRY: office.address})
         for machine in office, shop:

@@ -1,4 +1,4 @@
-"""The token of `setup --add-node` is listed, revoked and stored like a site token (docs/sites.md)."""
+"""The token of `setup --add-node` is listed, revoked and stored like a site token (docs/fleet/sites.md)."""
 
 import base64
 import hashlib

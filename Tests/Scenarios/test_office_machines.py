@@ -11,7 +11,7 @@ from networks import Network, ShopNetwork
 from requirements import needs_root, needs_tools
 from wan_proxies import TOOLS
 
-BALANCER_PAGE = "docs/sites.md"
+BALANCER_PAGE = "docs/fleet/sites.md"
 PROXY_ENVIRONMENT = f"env LD_LIBRARY_PATH={TOOLS}/usr/lib:$(echo {TOOLS}/usr/lib/*-linux-gnu)"
 PULL = "podman --storage-driver vfs pull"
 
@@ -67,7 +67,7 @@ class OfficeMachines(unittest.TestCase):
         ci.run(f"docker tag {image} hq.corp.example/site/tools:1 && docker push hq.corp.example/site/tools:1")
 
         # The CA does not permit the second name yet.
-        two.run(re.search(r"echo .*", one.run(recipe("docs/sites.md", "Add a node to the head office")))[0])
+        two.run(re.search(r"echo .*", one.run(recipe("docs/fleet/sites.md", "Add a node to the head office")))[0])
         self.assertEqual(one.run(pid), process)
         ci.run(office["client_command"])
         wait_until(lambda: "hq2.corp.example" in node.run("edgenode config show"), "the site learns the second node")

@@ -1,4 +1,4 @@
-"""The head office gets neither a node's own credentials nor its private sources (docs/sites.md)."""
+"""The head office gets neither a node's own credentials nor its private sources (docs/fleet/sites.md)."""
 
 import socket
 import ssl

@@ -29,11 +29,11 @@ class FirstPush(Installed):
         edge, client = Machine(self, "edge"), Machine(self, "client")
         follow_first_cache(self, edge, build_package(self))
         edge.connect(client)
-        commands = recipe("docs/sites.md", "Set up a head office")
+        commands = recipe("docs/fleet/sites.md", "Set up a head office")
         self.assertEqual(len(commands.splitlines()), 2)
         printed = edge.run(commands)
         token, pin = re.search(r"token +(\S+)", printed)[1], re.search(r"sha256//(\S+)", printed)[1]
-        settings, login, _ = recipe("docs/sites.md", "Set up a head office", 1).splitlines()
+        settings, login, _ = recipe("docs/fleet/sites.md", "Set up a head office", 1).splitlines()
         self.assertIn(settings.replace("PIN", pin), printed)
         self.assertIn("public key does not match", client.run(settings.replace("PIN", "A" * 43 + "="), check=False))
 
@@ -49,7 +49,7 @@ class FirstPush(Installed):
         self.assertNotRegex(edge.run("journalctl -u edgenode -o cat"), "(?i)warn|error|failed")
         self.assertIn("sudo edgenode doctor", edge.run("sudo -u nobody edgenode doctor", check=False))
 
-        self.assertNotIn("note", edge.run(recipe("docs/backup.md", "Back up a node")))
+        self.assertNotIn("note", edge.run(recipe("docs/hosting/backup.md", "Back up a node")))
         edge.run("dpkg --purge edgenode && dpkg -i edgenode*.deb")
         edge.run("umask 077; sudo edgenode restore /srv/backup/edgenode && systemctl start edgenode")
         client.run(f"docker rmi {image} && docker pull {image}")

@@ -1,4 +1,4 @@
-"""The long poll that keeps a site online and brings it news (docs/rollouts.md)."""
+"""The long poll that keeps a site online and brings it news (docs/fleet/rollouts.md)."""
 
 import base64
 import signal

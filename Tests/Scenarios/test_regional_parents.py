@@ -1,4 +1,4 @@
-"""An enrolled site behind a regional parent (docs/rollouts.md#regional-parents)."""
+"""An enrolled site behind a regional parent (docs/fleet/rollouts.md#regional-parents)."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""`edgenode rollout run` runs each revision at a site, and canaries wait for it (docs/rollouts.md)."""
+"""`edgenode rollout run` runs each revision at a site, and canaries wait for it (docs/fleet/rollouts.md)."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The removal of a node reaches the site's clients (docs/sites.md, "Replace or remove a site's nodes")."""
+"""The removal of a node reaches the site's clients (docs/fleet/sites.md, "Replace or remove a site's nodes")."""
 
 import json
 import re

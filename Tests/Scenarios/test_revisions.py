@@ -1,4 +1,4 @@
-"""The history of a rollout, dry runs, and the released revision at new machines (docs/rollouts.md)."""
+"""The history of a rollout, dry runs, and the released revision at new machines (docs/fleet/rollouts.md)."""
 
 import json
 import random

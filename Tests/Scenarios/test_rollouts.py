@@ -1,4 +1,4 @@
-"""Rollouts send a release to sites, keep it there and report on it (docs/rollouts.md)."""
+"""Rollouts send a release to sites, keep it there and report on it (docs/fleet/rollouts.md)."""
 
 import base64
 import json

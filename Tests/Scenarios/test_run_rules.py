@@ -1,4 +1,4 @@
-"""A runner's program starts once for each change of content, inside its window, and again after a retry (docs/rollouts.md)."""
+"""A runner's program starts once for each change of content, inside its window, and again after a retry (docs/fleet/rollouts.md)."""
 
 import json
 import shutil
@@ -231,7 +231,7 @@ class Recipe(RuleScenario):
             exec curl -fsS --noproxy '*' -o manifest "http://${reference%%/*}/v2/${path%@*}/manifests/${path#*@}"
             """).chmod(0o755)
         self.create()
-        for page, heading in ("docs/rollouts.md", "Install the runner"), ("docs/client-nodes.md", "Run releases on client nodes"):
+        for page, heading in ("docs/fleet/rollouts.md", "Install the runner"), ("docs/client-nodes.md", "Run releases on client nodes"):
             program = recipe(page, heading).split("<<'END'\n")[1].split("\nEND")[0]
             # This node has no certificate.
             program = "\n".join(line for line in program.splitlines() if "SSL_CERT_FILE" not in line)

@@ -1,4 +1,4 @@
-"""A second head office node joins with one token (docs/sites.md)."""
+"""A second head office node joins with one token (docs/fleet/sites.md)."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""`edgenode setup` can be repeated (docs/sites.md)."""
+"""`edgenode setup` can be repeated (docs/fleet/sites.md)."""
 
 import json
 import tomllib

@@ -1,4 +1,4 @@
-"""Rollouts that share a tag at a site (docs/rollouts.md#share-a-tag-between-rollouts)."""
+"""Rollouts that share a tag at a site (docs/fleet/rollouts.md#share-a-tag-between-rollouts)."""
 
 from harness import wait_until
 from layer_updates import APP

@@ -1,4 +1,4 @@
-"""The nodes of a site serve the same revision, with the link up or down (docs/rollouts.md, "Sites with several nodes")."""
+"""The nodes of a site serve the same revision, with the link up or down (docs/fleet/rollouts.md, "Sites with several nodes")."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""The CA of an enrolled site, and its clients' record of it (docs/sites.md)."""
+"""The CA of an enrolled site, and its clients' record of it (docs/fleet/sites.md)."""
 
 import ctypes
 import json

@@ -1,4 +1,4 @@
-"""The settings that the head office holds for its sites (docs/sites.md)."""
+"""The settings that the head office holds for its sites (docs/fleet/sites.md)."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""The head office's inventory: tokens, removal, adoption and storage (docs/sites.md)."""
+"""The head office's inventory: tokens, removal, adoption and storage (docs/fleet/sites.md)."""
 
 import json
 import sys

@@ -1,4 +1,4 @@
-"""The registries and private modules that a site learns from its head office, and its new name (docs/sites.md)."""
+"""The registries and private modules that a site learns from its head office, and its new name (docs/fleet/sites.md)."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""A site's nodes ask each other before they prefetch over the WAN (docs/sites.md)."""
+"""A site's nodes ask each other before they prefetch over the WAN (docs/fleet/sites.md)."""
 
 import json
 import random

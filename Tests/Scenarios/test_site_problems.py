@@ -1,4 +1,4 @@
-"""The head office shows every problem of a site, each with its remedy (docs/rollouts.md)."""
+"""The head office shows every problem of a site, each with its remedy (docs/fleet/rollouts.md)."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""A site's record outlasts its nodes, and decides the tags everywhere (docs/reference/rollouts.md, "The record of a site")."""
+"""A site's record outlasts its nodes, and decides the tags everywhere (docs/fleet/reference/rollouts.md, "The record of a site")."""
 
 import json
 import signal

@@ -1,4 +1,4 @@
-"""What a site with the scope `rollouts` may pull from the head office (docs/sites.md#scope)."""
+"""What a site with the scope `rollouts` may pull from the head office (docs/fleet/sites.md#scope)."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""`rollout wait --image` at a site, as a pod runs it (docs/rollouts.md)."""
+"""`rollout wait --image` at a site, as a pod runs it (docs/fleet/rollouts.md)."""
 
 import json
 import shutil
@@ -23,7 +23,7 @@ from sites import SiteScenario
 from upstreams import Image
 from wan import PORT, Host, WanScenario, inside
 
-PAGE = "docs/rollouts.md"
+PAGE = "docs/fleet/rollouts.md"
 RELEASED = ROOT / "Tests/Data/releases/former-images"
 
 

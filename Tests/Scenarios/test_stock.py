@@ -1,4 +1,4 @@
-"""The head office has what it has released (docs/rollouts.md, "What the head office keeps")."""
+"""The head office has what it has released (docs/fleet/rollouts.md, "What the head office keeps")."""
 
 import json
 import random

@@ -1,4 +1,4 @@
-"""The head office names the rollout that moves a shared tag (docs/rollouts.md#share-a-tag-between-rollouts)."""
+"""The head office names the rollout that moves a shared tag (docs/fleet/rollouts.md#share-a-tag-between-rollouts)."""
 
 import json
 

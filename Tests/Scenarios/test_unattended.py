@@ -154,7 +154,7 @@ class Unattended(unittest.TestCase):
         self.tills_pull("losing the head office")
         self.install_head_office()
         shutil.copytree(backup, path_on(self.office, "/srv/backup/edgenode"))
-        self.office.run("chown -R edgenode /srv/backup\n" + recipe("docs/backup.md", "Replace a machine"))
+        self.office.run("chown -R edgenode /srv/backup\n" + recipe("docs/hosting/backup.md", "Replace a machine"))
         # The head office has a new address, and the client script renews its entry in /etc/hosts every ten minutes.
         wait_until(lambda: second in self.states(), "the second shop returns", 600 + 280)
         self.tills_pull("restoring the old backup")

@@ -1,4 +1,4 @@
-"""Reports of nodes that the head office or a site does not know (docs/rollouts.md)."""
+"""Reports of nodes that the head office or a site does not know (docs/fleet/rollouts.md)."""
 
 import json
 import shutil

@@ -19,7 +19,7 @@ Attempt = namedtuple("Attempt", "path headers body status")
 def is_authentic(secret, headers, body):
     """Runs the recipe of the manual."""
     names = {}
-    recipe = re.search(r"```python\n(.*?)```", (ROOT / "docs/hosting.md").read_text(), re.DOTALL)[1]
+    recipe = re.search(r"```python\n(.*?)```", (ROOT / "docs/hosting/hosting.md").read_text(), re.DOTALL)[1]
     exec(recipe, names)  # noqa: S102
     return names["is_authentic"](secret, headers, body)
 

@@ -12,8 +12,9 @@ WITHOUT_EXAMPLES = {"README", "architecture", "benchmarks", "glossary", "release
 class Manual(unittest.TestCase):
     def test_the_output_in_each_chapter_is_tested(self):
         scenarios = "".join(path.read_text() for path in ROOT.glob("Tests/Scenarios/test_manual_*.py"))
-        tested = set(re.findall(r'(?:self\.chapter|\bChapter)\("([\w-]+)"\)', scenarios))
-        pages = {page.stem: page.read_text() for page in ROOT.glob("docs/*.md")}
+        tested = set(re.findall(r'(?:self\.chapter|\bChapter)\("([\w/-]+)"\)', scenarios))
+        chapters = [page for part in ("", "hosting", "fleet") for page in (ROOT / "docs" / part).glob("*.md")]
+        pages = {str(page.relative_to(ROOT / "docs").with_suffix("")): page.read_text() for page in chapters}
         with_output = {name for name, text in pages.items() if COMMAND_WITH_OUTPUT.search(text)}
         self.assertEqual(with_output, set(pages) - WITHOUT_EXAMPLES)
         self.assertEqual(tested, with_output)

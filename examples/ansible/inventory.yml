@@ -1,4 +1,4 @@
-# The machines of docs/sites.md. The variables that start with vault_ come from an encrypted file.
+# The machines of docs/fleet/sites.md. The variables that start with vault_ come from an encrypted file.
 all:
   vars:
     edgenode_package: edgenode.deb

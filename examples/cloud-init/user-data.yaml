@@ -1,5 +1,5 @@
 #cloud-config
-# Makes a machine with docker a site of its own at its first boot (docs/sites.md). Replace the words in capitals.
+# Makes a machine with docker a site of its own at its first boot (docs/fleet/sites.md). Replace the words in capitals.
 write_files:
   # The token of: edgenode site add 'shop-*' --imaging
   - path: /etc/edgenode/join.token

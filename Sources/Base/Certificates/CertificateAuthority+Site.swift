@@ -1,4 +1,4 @@
-/// The CA that the clients of an enrolled site trust (docs/sites.md).
+/// The CA that the clients of an enrolled site trust (docs/fleet/sites.md).
 extension CertificateAuthority {
     /// The constraint on the reserved name marks the CA, so that `HTTPUpstreamClient` never trusts it for an upstream
     /// and the client script can tell it from other CAs.

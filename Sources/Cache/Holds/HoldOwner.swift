@@ -1,4 +1,4 @@
-/// The feature or command that keeps content from being evicted or deleted (docs/hosting.md).
+/// The feature or command that keeps content from being evicted or deleted (docs/hosting/hosting.md).
 package enum HoldOwner: Hashable, Sendable {
     /// `edgenode pin`, and every pin without a recorded owner.
     case `operator`

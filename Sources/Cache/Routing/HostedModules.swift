@@ -2,7 +2,7 @@ import Access
 import GoModule
 import Support
 
-/// The configuration of modules that are published to this node and have no upstream (docs/hosting.md).
+/// The configuration of modules that are published to this node and have no upstream (docs/hosting/hosting.md).
 public struct HostedModules: Sendable, Equatable {
     /// Globs as in GOPRIVATE.
     public let modules: ModulePatterns

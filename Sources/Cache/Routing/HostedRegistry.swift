@@ -4,7 +4,7 @@ import OCI
 import Support
 
 /// The configuration of a registry that accepts pushes and whose images exist only in this store
-/// (docs/hosting.md).
+/// (docs/hosting/hosting.md).
 public struct HostedRegistry: Sendable, Equatable {
     /// The registry name in image references.
     public var host: RegistryHost

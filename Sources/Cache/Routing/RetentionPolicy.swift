@@ -1,6 +1,6 @@
 import Support
 
-/// The settings by which a hosted registry deletes images automatically (docs/hosting.md).
+/// The settings by which a hosted registry deletes images automatically (docs/hosting/hosting.md).
 package struct RetentionPolicy: Sendable, Equatable {
     /// Says which of the matching tags are kept. A tag is kept if it meets any one condition.
     package struct Rule: Sendable, Equatable {

@@ -13,7 +13,7 @@ import Problems
 import Support
 import Upstream
 
-/// Obtains the node's certificate at a site whose CA key is at the head office (docs/sites.md).
+/// Obtains the node's certificate at a site whose CA key is at the head office (docs/fleet/sites.md).
 extension HeadOfficeClient {
     /// Returns the enrollment with the certificate that its profile calls for.
     /// - Parameters:

@@ -7,7 +7,7 @@ import NodeEnvironment
 import Problems
 import Support
 
-/// Keeps clients away from removed nodes (docs/reference/sites.md, "Removed nodes"). On a removed node, it records the
+/// Keeps clients away from removed nodes (docs/fleet/reference/sites.md, "Removed nodes"). On a removed node, it records the
 /// removal in the saved profile. On a current node, it notifies the removed machines and reports those that still serve.
 package struct RemovalWatcher: Sendable {
     /// The state of the probes of one removed machine.

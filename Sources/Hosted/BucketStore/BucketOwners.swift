@@ -13,7 +13,7 @@ package struct BucketIdentity: Sendable {
     package func isAmong(_ owners: Set<String>) -> Bool { !owners.isDisjoint(with: [name] + formerNames) }
 }
 
-/// The nodes and clusters that may change a bucket (docs/hosting.md#share-a-bucket).
+/// The nodes and clusters that may change a bucket (docs/hosting/hosting.md#share-a-bucket).
 ///
 /// They are empty objects beside the log, so the listing that precedes each write also shows whether it is allowed.
 package struct BucketOwners: Sendable {

@@ -1,7 +1,7 @@
 import Holds
 import HostedLog
 
-/// The holds of rollouts, `[keep]` and sites on hosted content, which apply on all nodes (docs/hosting.md).
+/// The holds of rollouts, `[keep]` and sites on hosted content, which apply on all nodes (docs/hosting/hosting.md).
 extension ReplicatedContent {
     private static let legacyPrefix = "\(HoldOwner.site) on "
 

@@ -6,7 +6,7 @@ import Routing
 import Support
 import Synchronization
 
-/// Writes the records that protect hosted content from deletion on all nodes (docs/hosting.md).
+/// Writes the records that protect hosted content from deletion on all nodes (docs/hosting/hosting.md).
 extension ReplicatedContent {
     /// The patterns that operators have pinned, on any node.
     package var pins: Set<String> {

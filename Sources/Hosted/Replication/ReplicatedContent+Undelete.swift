@@ -14,7 +14,7 @@ package struct UndeleteReport: Codable, Sendable, Equatable {
     package init() {}
 }
 
-/// Undoes deletions (docs/hosting.md).
+/// Undoes deletions (docs/hosting/hosting.md).
 extension ReplicatedContent {
     private static let attemptsPerBlob = 4
 

@@ -8,7 +8,7 @@ import Routing
 import Support
 import Synchronization
 
-/// The images and modules that were pushed to this node or to its replicas (docs/hosting.md). It lasts as
+/// The images and modules that were pushed to this node or to its replicas (docs/hosting/hosting.md). It lasts as
 /// long as the store is open, and every change to hosted content goes through it.
 package final class ReplicatedContent: Sendable {
     /// Answers a peer's `ReplicationRequest.upload`.

@@ -3,7 +3,7 @@ import OCI
 import Routing
 import Support
 
-/// Decides which tags and manifests of one repository a policy deletes (docs/hosting.md). It has no clock
+/// Decides which tags and manifests of one repository a policy deletes (docs/hosting/hosting.md). It has no clock
 /// or I/O. For each rule, it sorts the tags twice; all other work is linear.
 package struct RetentionPlanner: Sendable {
     /// The current time in milliseconds since 1970.

@@ -4,7 +4,7 @@ import Support
 import struct FoundationEssentials.Date
 import class FoundationEssentials.JSONEncoder
 
-/// A push or deletion of hosted content, as webhook endpoints see it (docs/hosting.md).
+/// A push or deletion of hosted content, as webhook endpoints see it (docs/hosting/hosting.md).
 package struct WebhookEvent: Sendable, Equatable {
     package typealias Kind = WebhookEndpoint.EventKind
 

@@ -9,7 +9,7 @@ import Upstream
 import struct FoundationEssentials.Date
 
 /// Tells the configured endpoints about the changes to hosted content that were made at this node
-/// (docs/hosting.md). It lasts across configuration reloads.
+/// (docs/hosting/hosting.md). It lasts across configuration reloads.
 ///
 /// Only the process that has the store open may use the queue files.
 package final class WebhookService: Sendable {

@@ -15,7 +15,7 @@ package struct AWSCredentials: Sendable, CustomStringConvertible {
     package var description: String { accessKeyID }
 }
 
-/// Finds AWS credentials, and renews them before they expire (docs/hosting.md).
+/// Finds AWS credentials, and renews them before they expire (docs/hosting/hosting.md).
 package final class CredentialSource: Sendable {
     private typealias Found = (credentials: AWSCredentials, lifetime: Duration)
 

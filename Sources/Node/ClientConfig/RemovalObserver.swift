@@ -1,6 +1,6 @@
 import NodeConfig
 
-/// What a node knows about its own removal, besides its profile (docs/reference/sites.md, "Removed nodes"). No member
+/// What a node knows about its own removal, besides its profile (docs/fleet/reference/sites.md, "Removed nodes"). No member
 /// blocks.
 package protocol RemovalObserver: Sendable {
     /// Whether the node has learned of its removal, and its active profile does not say so yet.

@@ -19,7 +19,7 @@ package enum RemovalMode: Sendable {
     case forgettingChecksums
 }
 
-/// The removal of cached content, hosted images, published modules and queued pushes (docs/hosting.md).
+/// The removal of cached content, hosted images, published modules and queued pushes (docs/hosting/hosting.md).
 extension StoreContents {
     package func remove(_ name: String, _ mode: RemovalMode) async throws -> RemovalReport? {
         try await remove(name, mode, client: nil, user: nil) { _, _ in }

@@ -53,7 +53,7 @@ extension NodeConfiguration {
             ]
         if origin.isLoopback, !node.listen.allSatisfy(\.isLoopback) {
             lines.append(
-                "The certificate has no private address of this machine. For other machines, see \"Other addresses\" in docs/sites.md."
+                "The certificate has no private address of this machine. For other machines, see \"Other addresses\" in docs/fleet/sites.md."
             )
         }
         return lines

@@ -1,6 +1,6 @@
 import Glibc
 
-/// The nodes on which a key applies if the head office distributes it (docs/sites.md). `SettingScope+Keys.swift`
+/// The nodes on which a key applies if the head office distributes it (docs/fleet/sites.md). `SettingScope+Keys.swift`
 /// declares the scope of each key. The cases are ordered from the most to the least open.
 enum SettingScope: Int, Comparable, Encodable, Sendable {
     case everyNode

@@ -4,7 +4,7 @@ import Problems
 import Upstream
 
 /// The settings that a node gets from its site, which form a layer on top of the configuration files
-/// (docs/sites.md). A property is nil or empty if the explicit setting takes precedence.
+/// (docs/fleet/sites.md). A property is nil or empty if the explicit setting takes precedence.
 struct SiteLayer {
     private struct Member {
         let key: String

@@ -3,7 +3,7 @@ import HTTPFront
 import RegistryCore
 import Routing
 
-/// Recognizes the HEAD requests with which clients decide what they can skip in a push (docs/hosting.md).
+/// Recognizes the HEAD requests with which clients decide what they can skip in a push (docs/hosting/hosting.md).
 package enum PushProbe {
     /// Returns whether a request is such a check rather than part of a pull, which must work offline.
     static func matches(_ admitted: AdmittedRequest) -> Bool {

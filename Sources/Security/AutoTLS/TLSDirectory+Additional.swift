@@ -2,7 +2,7 @@ import Certificates
 import Glibc
 import Support
 
-/// The certificate for names that the head office got after the site's CA was created (docs/sites.md).
+/// The certificate for names that the head office got after the site's CA was created (docs/fleet/sites.md).
 ///
 /// One name outside the constraints that a client knows invalidates a whole certificate. The new names therefore get a
 /// certificate of their own, from the same CA key with wider constraints, and the main one stays valid for all clients.

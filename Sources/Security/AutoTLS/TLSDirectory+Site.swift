@@ -3,7 +3,7 @@ import Glibc
 import Gossip
 import Support
 
-/// The TLS files of a node at an enrolled site (docs/sites.md).
+/// The TLS files of a node at an enrolled site (docs/fleet/sites.md).
 extension TLSDirectory {
     /// The key of the certificates of all nodes of a site.
     package static func siteServerKey(secret: ClusterSecret) throws -> PrivateKey {

@@ -1,4 +1,4 @@
-"""The part of the model for retention and for the undoing of deletions (docs/hosting.md)."""
+"""The part of the model for retention and for the undoing of deletions (docs/hosting/hosting.md)."""
 
 import math
 from collections.abc import Iterator

@@ -65,7 +65,7 @@ class FleetModel:
         )
 
     def is_raced(self, write: Write, writes: list[Write]) -> bool:
-        """Release 0.4.0 can lose a setting while it receives another of the same site (docs/sites.md)."""
+        """Release 0.4.0 can lose a setting while it receives another of the same site (docs/fleet/sites.md)."""
         return (
             write.node == self.previous
             and write.kind.startswith(("set ", "unset "))

@@ -1,4 +1,4 @@
-"""Checks a history against the promises of docs/hosting.md.
+"""Checks a history against the promises of docs/hosting/hosting.md.
 
 It knows only what clients can observe.
 Every name is a register. A read must return the value of a write that no acknowledged write has overridden. Each

@@ -1,4 +1,4 @@
-"""The part of the model for pins and immutable tags (docs/hosting.md#protected-content)."""
+"""The part of the model for pins and immutable tags (docs/hosting/hosting.md#protected-content)."""
 
 import math
 from collections import defaultdict

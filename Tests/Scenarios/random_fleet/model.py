@@ -1,4 +1,4 @@
-"""What the sites may serve and run, according to the commands that the test has given (docs/rollouts.md).
+"""What the sites may serve and run, according to the commands that the test has given (docs/fleet/rollouts.md).
 
 A fault hides which revisions a site has seen. Between two checkpoints, the model therefore collects all that may be
 active. A checkpoint narrows them to the one that is.

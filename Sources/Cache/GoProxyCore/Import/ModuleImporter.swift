@@ -5,7 +5,7 @@ import PullThrough
 import Support
 
 /// Imports module files from a source other than an upstream, by the rules of the Go endpoints
-/// (docs/backup.md). Each checksum is recomputed and compared with the checksum database's records, the pins
+/// (docs/hosting/backup.md). Each checksum is recomputed and compared with the checksum database's records, the pins
 /// and the cached file. Verified or pinned content is never replaced. The importer makes no network requests.
 package struct ModuleImporter: Sendable {
     package let store: ChunkStore

@@ -5,7 +5,7 @@ import Support
 import struct FoundationEssentials.Date
 
 /// A manifest that was pushed to this node for an upstream registry and is not delivered yet
-/// (docs/hosting.md). Every push that was answered with 201 has one reference in the store, and the
+/// (docs/hosting/hosting.md). Every push that was answered with 201 has one reference in the store, and the
 /// names sort in order of arrival.
 package struct PendingPush: Hashable, Sendable {
     package static let prefix = "oci-push/"

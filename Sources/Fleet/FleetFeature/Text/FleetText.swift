@@ -51,7 +51,7 @@ enum FleetText {
             "Rollouts wait for \(pluralize(count, "refused node")) claiming a known site. "
                 + "Anyone can make that claim, so no name or key is shown.",
             "If edgenode status on a machine of yours says that it is refused, run sudo edgenode key there, "
-                + "and admit that key (docs/reference/recovery.md#awaited-nodes).",
+                + "and admit that key (docs/fleet/reference/recovery.md#awaited-nodes).",
             "If none is yours, dismiss all refused nodes: sudo edgenode fleet forget '*'",
         ]
     }

@@ -14,7 +14,7 @@ struct ReadinessWait {
     /// Called for each poll, because a local node has another admin token after a restart.
     let makeClient: () throws -> NodeClient
 
-    /// - Throws: `CommandFailure` with the statuses of docs/rollouts.md.
+    /// - Throws: `CommandFailure` with the statuses of docs/fleet/rollouts.md.
     func run(timeout: Duration) async throws -> Readiness {
         // The kernel drops signals for a container's first process unless it has a handler.
         if getpid() == 1 { signal(SIGTERM) { _exit(128 + $0) } }

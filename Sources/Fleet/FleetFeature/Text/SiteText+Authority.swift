@@ -2,7 +2,7 @@ import FleetHeadOffice
 import FleetModel
 import NodeRuntime
 
-/// Tells the operator what the sites' CAs and certificates need (docs/sites.md).
+/// Tells the operator what the sites' CAs and certificates need (docs/fleet/sites.md).
 extension SiteText {
     static func authorityNotes(_ listing: SiteListing) -> [String] {
         let shared = listing.sites.filter { $0.ca == .shared }.map(\.name)

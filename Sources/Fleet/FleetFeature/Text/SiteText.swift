@@ -90,7 +90,7 @@ enum SiteText {
                 return [
                     "revoked token \(change.name); a machine has joined the head office with it, and keeps its keys",
                     "If it is not yours, run: sudo edgenode cluster revoke \(key)",
-                    "Then replace the keys of the CA and the cluster (docs/sites.md).",
+                    "Then replace the keys of the CA and the cluster (docs/fleet/sites.md).",
                 ]
             }
             guard let nodes = reply.joinedNodes, !nodes.isEmpty else {

@@ -1,7 +1,7 @@
 import FleetModel
 import NodeTrust
 
-/// Decides which CA a site has, and which addresses its nodes' certificates have (docs/sites.md).
+/// Decides which CA a site has, and which addresses its nodes' certificates have (docs/fleet/sites.md).
 extension InventoryIndex {
     func authority(ofSite id: String) -> SiteAuthority? {
         inventory.authorities?[id].flatMap { $0.removed ? nil : $0.value }

@@ -4,7 +4,7 @@ import Gossip
 import NodeTrust
 import Support
 
-/// Issues the certificates of a site whose CA key stays at the head office (docs/sites.md).
+/// Issues the certificates of a site whose CA key stays at the head office (docs/fleet/sites.md).
 ///
 /// Nodes get server certificates, not a name-constrained intermediate CA. OpenSSL and Java let the holder of such a CA
 /// certify a wildcard in the common name, and BoringSSL rejects address constraints.

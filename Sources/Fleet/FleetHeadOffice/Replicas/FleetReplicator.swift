@@ -10,7 +10,7 @@ import Problems
 import Support
 import Upstream
 
-/// Replicates the inventory and the rollouts among the nodes of a head office (docs/sites.md).
+/// Replicates the inventory and the rollouts among the nodes of a head office (docs/fleet/sites.md).
 /// Each node polls the summaries of the others and pulls the parts that are newer than its own.
 actor FleetReplicator: InventoryReplicator {
     static let path = "/api/v1/fleet/replica"

@@ -9,7 +9,7 @@ import Prefetch
 import Problems
 import Support
 
-/// A node's part in the fleet (docs/rollouts.md): the head office's work, and the site's. Any node can be a site,
+/// A node's part in the fleet (docs/fleet/rollouts.md): the head office's work, and the site's. Any node can be a site,
 /// a head office, or both in a chain of parents.
 package final class FleetService: Sendable {
     package let site: SiteService

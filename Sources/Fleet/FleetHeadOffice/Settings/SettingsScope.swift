@@ -1,7 +1,7 @@
 import FleetModel
 import NodeTrust
 
-/// The sites that a group of settings is for (docs/sites.md).
+/// The sites that a group of settings is for (docs/fleet/sites.md).
 enum SettingsScope: Equatable, Sendable {
     case all
     case label(String)

@@ -1,6 +1,6 @@
 import Support
 
-/// What an operator asks the nodes of a site (docs/sites.md#remote-diagnostics).
+/// What an operator asks the nodes of a site (docs/fleet/sites.md#remote-diagnostics).
 package struct DiagnosticQuery: Codable, Sendable, Equatable {
     package enum Verb: String, Codable, Sendable { case doctor, logs, alarms }
 

@@ -1,6 +1,6 @@
 import NodeTrust
 
-// The nodes that were removed from a site (docs/reference/sites.md, "Removed nodes").
+// The nodes that were removed from a site (docs/fleet/reference/sites.md, "Removed nodes").
 
 extension InventoryIndex {
     /// Returns the keys of a site's nodes, including the suspended ones.

@@ -1,7 +1,7 @@
 import Bandwidth
 import Support
 
-/// How far the program of `edgenode rollout run` is with the active revision (docs/rollouts.md).
+/// How far the program of `edgenode rollout run` is with the active revision (docs/fleet/rollouts.md).
 package struct RunStatus: Codable, Sendable, Equatable {
     /// Ordered from the most to the least urgent. A site has the first state that any of its runners has.
     package enum State: String, Codable, Sendable, CaseIterable {

@@ -3,7 +3,7 @@ import Gossip
 import OCI
 import Support
 
-/// One revision of a named set of images and modules, and the sites that get it (docs/rollouts.md).
+/// One revision of a named set of images and modules, and the sites that get it (docs/fleet/rollouts.md).
 package struct Rollout: Codable, Sendable, Equatable {
     /// An image or other OCI artifact.
     package struct Image: Codable, Sendable, Hashable {

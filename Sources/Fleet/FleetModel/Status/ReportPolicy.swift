@@ -1,4 +1,4 @@
-/// Decides whose reports a node records (docs/rollouts.md).
+/// Decides whose reports a node records (docs/fleet/rollouts.md).
 ///
 /// A node without an inventory or an enrollment records every report. The others add only keys that they know to their
 /// table. The table's earlier keys stay, so an upgrade or the first `site add` cuts off no site.

@@ -1,4 +1,4 @@
-/// What a head office node has of the revisions of one rollout (docs/reference/rollouts.md, "Stocking").
+/// What a head office node has of the revisions of one rollout (docs/fleet/reference/rollouts.md, "Stocking").
 package struct RolloutStock: Codable, Sendable, Equatable {
     /// Ordered from the most to the least urgent.
     package enum State: String, Codable, Sendable, CaseIterable {

@@ -3,7 +3,7 @@ import FleetProblems
 import Problems
 import Support
 
-/// Decides which revisions of one rollout a head office node fetches, and when (docs/reference/rollouts.md, "Stocking").
+/// Decides which revisions of one rollout a head office node fetches, and when (docs/fleet/reference/rollouts.md, "Stocking").
 /// It does no I/O and reads no clock.
 ///
 /// The driver calls `update` when the rollout or its platforms may have changed, and performs the steps of `next`.

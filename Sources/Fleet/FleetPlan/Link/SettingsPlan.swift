@@ -5,7 +5,7 @@ import Problems
 import Support
 
 /// Decides when a node tries the settings of its profile, keeps them or goes back
-/// (docs/sites.md). A node that restarts itself hands the plan to the new program.
+/// (docs/fleet/sites.md). A node that restarts itself hands the plan to the new program.
 package struct SettingsPlan: Sendable, Codable {
     enum Step: Equatable {
         /// Nil waits for the next event.

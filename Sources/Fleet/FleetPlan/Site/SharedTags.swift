@@ -1,7 +1,7 @@
 import FleetModel
 
 /// Decides the image to which each tag points on a node, among the active revisions of all of its rollouts
-/// (docs/reference/rollouts.md, "Shared tags").
+/// (docs/fleet/reference/rollouts.md, "Shared tags").
 package struct SharedTags: Sendable {
     /// The image that one rollout wants a tag to point to.
     package struct Claim: Sendable, Equatable {

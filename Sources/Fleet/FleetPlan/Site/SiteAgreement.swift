@@ -1,7 +1,7 @@
 import FleetModel
 
 /// Merges the records of a site's other nodes and of the head office into a node's record of one rollout
-/// (docs/reference/rollouts.md, "The record of a site"). It does no I/O and reads no clock.
+/// (docs/fleet/reference/rollouts.md, "The record of a site"). It does no I/O and reads no clock.
 ///
 /// A rollback holds until a node that knows of it ends it, so neither a list nor an earlier decision can undo it, whatever
 /// the clocks say. Of several that hold, the greatest wins. Nodes that repeat the merge all reach the same result.

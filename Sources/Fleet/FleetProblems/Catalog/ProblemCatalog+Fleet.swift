@@ -41,7 +41,7 @@ extension ProblemCode {
         summary: "several machines have used the key of a node",
         text: "node {subject} is cloned: several machines have used its key",
         remedy: """
-            give the copy a key of its own (docs/rollouts.md). If only one machine has the key now, run \
+            give the copy a key of its own (docs/fleet/rollouts.md). If only one machine has the key now, run \
             edgenode fleet forget {key:shell}
             """,
         siteRemedy: """
@@ -55,7 +55,7 @@ extension ProblemCode {
         summary: "the key of a node now reports as another site",
         text: "the key of node {subject} now reports as {current}",
         remedy: """
-            if the machine was cloned, give the copy a key of its own (docs/rollouts.md). If the site was \
+            if the machine was cloned, give the copy a key of its own (docs/fleet/rollouts.md). If the site was \
             renamed, run edgenode fleet forget {former:shell}
             """,
         isPublic: true)

@@ -240,7 +240,7 @@ extension ProblemCode {
         text: "recovery is closed, so the changes that these nodes have returned are refused: {nodes}",
         remedy: """
             if this head office has lost changes, as after a reverted snapshot, run edgenode fleet \
-            recover; otherwise a copy of its backup is in use (docs/backup.md)
+            recover; otherwise a copy of its backup is in use (docs/hosting/backup.md)
             """)
 
     package static let rolloutRecovered = ProblemCode(
@@ -271,7 +271,7 @@ extension ProblemCode {
             """,
         remedy: """
             if it is not yours, run edgenode cluster revoke {key:shell}, and replace those keys \
-            (docs/sites.md)
+            (docs/fleet/sites.md)
             """)
 
     package static let headOfficeNodeUnreachable = ProblemCode(

@@ -3,7 +3,7 @@ import FleetPlan
 import Logging
 import Support
 
-/// Keeps the nodes of a site on the same revision, with the link up or down (docs/reference/rollouts.md, "Nodes of a site").
+/// Keeps the nodes of a site on the same revision, with the link up or down (docs/fleet/reference/rollouts.md, "Nodes of a site").
 final class NeighborService: Sendable {
     /// How long `rollout rollback` waits for the other nodes.
     private static let followTimeout = Duration.seconds(10)

@@ -1,7 +1,7 @@
 import OCI
 import Support
 
-/// A node's answer to whether the revision with some images is complete (docs/rollouts.md).
+/// A node's answer to whether the revision with some images is complete (docs/fleet/rollouts.md).
 package struct Readiness: Codable, Sendable {
     package enum State: String, Codable, Sendable {
         case complete

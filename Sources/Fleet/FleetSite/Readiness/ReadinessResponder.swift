@@ -12,7 +12,7 @@ import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 import class FoundationEssentials.JSONEncoder
 
-/// Serves `edgenode rollout wait --image`, and the same question from the site's other nodes (docs/rollouts.md).
+/// Serves `edgenode rollout wait --image`, and the same question from the site's other nodes (docs/fleet/rollouts.md).
 package struct ReadinessResponder: Responder {
     let records: SiteRecords
     let agent: SiteAgent

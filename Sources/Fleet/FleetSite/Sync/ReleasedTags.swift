@@ -5,7 +5,7 @@ import Prefetch
 import Support
 import Synchronization
 
-/// Resolves the tags of rollouts from this machine's records (docs/reference/rollouts.md, "The record of a site").
+/// Resolves the tags of rollouts from this machine's records (docs/fleet/reference/rollouts.md, "The record of a site").
 final class ReleasedTags: TagAuthority {
     /// How long a node that starts asks the others, before it serves its own records.
     private static let startTimeout = Duration.seconds(2)

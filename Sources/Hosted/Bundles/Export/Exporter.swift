@@ -10,7 +10,7 @@ import Replication
 import Routing
 import Support
 
-/// Creates bundles from the content of a store (docs/backup.md).
+/// Creates bundles from the content of a store (docs/hosting/backup.md).
 package struct Exporter: Sendable {
     package let store: ChunkStore
     package let sums: SumDBs

@@ -5,7 +5,7 @@ import GoProxyCore
 import PullThrough
 import Support
 
-/// Imports a bundle object by object, in file order (docs/backup.md).
+/// Imports a bundle object by object, in file order (docs/hosting/backup.md).
 struct BundleImport: Sendable {
     let bundle: BundleFile
     let importer: Importer

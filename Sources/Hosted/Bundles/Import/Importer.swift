@@ -10,7 +10,7 @@ import Routing
 import StatusReport
 import Support
 
-/// Imports content from a file or directory into the store, without using the network (docs/backup.md).
+/// Imports content from a file or directory into the store, without using the network (docs/hosting/backup.md).
 package struct Importer: Sendable {
     package let store: ChunkStore
     package let modules: ModuleImporter

@@ -1,7 +1,7 @@
 import Support
 
 /// A statement that limits deletions. It is the key of a record, so it travels as far as tombstones do
-/// (docs/hosting.md).
+/// (docs/hosting/hosting.md).
 package struct HostedProtection: Hashable, Sendable, CustomStringConvertible {
     package enum Kind: String, Sendable {
         /// An operator has pinned the pattern.

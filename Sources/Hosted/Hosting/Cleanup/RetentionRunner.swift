@@ -10,7 +10,7 @@ import StatusReport
 import Support
 import Synchronization
 
-/// Applies the retention policies of the hosted registries (docs/hosting.md).
+/// Applies the retention policies of the hosted registries (docs/hosting/hosting.md).
 package final class RetentionRunner: Sendable {
     /// The keys of each repository with a policy. It follows the log, so that a run reads each record only once.
     private struct KeyIndex {

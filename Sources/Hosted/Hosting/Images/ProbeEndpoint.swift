@@ -10,7 +10,7 @@ import Replication
 import Support
 import Upstream
 
-/// Answers the HEAD requests with which clients decide what they can skip in a push (docs/hosting.md).
+/// Answers the HEAD requests with which clients decide what they can skip in a push (docs/hosting/hosting.md).
 ///
 /// A wrong 200 makes the client skip the push and report success, while a wrong 404 only costs an upload. So
 /// cached tags are not trusted, any uncertainty yields 404, and the pull policy never yields 403.

@@ -7,7 +7,7 @@ import Replication
 import Support
 import Upstream
 
-/// Push-through: pushes for registries that this node mirrors (docs/hosting.md).
+/// Push-through: pushes for registries that this node mirrors (docs/hosting/hosting.md).
 extension PushEndpoint {
     /// Returns the identity with which a push is delivered. A client's own credentials must be confirmed by
     /// the registry to allow pushing.

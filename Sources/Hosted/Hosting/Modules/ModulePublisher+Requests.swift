@@ -10,7 +10,7 @@ import PullThrough
 import Replication
 import Support
 
-/// `PUT /<module>/@v/<version>.zip`, and the reading of the modules of a `[[go.hosted]]` (docs/hosting.md).
+/// `PUT /<module>/@v/<version>.zip`, and the reading of the modules of a `[[go.hosted]]` (docs/hosting/hosting.md).
 extension ModulePublisher: ModuleHost {
     package func publish(_ request: Request, at front: GoModuleResponder) -> Answer {
         guard let parsed = try? GoRequest(parsing: request.target), case .zip(let path, let version) = parsed

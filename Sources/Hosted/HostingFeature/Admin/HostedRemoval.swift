@@ -9,7 +9,7 @@ import Routing
 import StatusReport
 import Support
 
-/// Deletes a tag, a manifest or a repository of hosted images for `edgenode rm` (docs/hosting.md).
+/// Deletes a tag, a manifest or a repository of hosted images for `edgenode rm` (docs/hosting/hosting.md).
 struct HostedRemoval {
     private struct Plan: Sendable {
         var report = RemovalReport()

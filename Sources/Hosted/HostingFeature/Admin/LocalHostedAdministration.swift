@@ -39,7 +39,7 @@ package struct LocalHostedAdministration: HostedAdministration {
         else {
             throw CommandFailure(
                 .configuration,
-                "no [[registry.hosted]] table has retention rules or expire_untagged; see docs/hosting.md#retention"
+                "no [[registry.hosted]] table has retention rules or expire_untagged; see docs/hosting/hosting.md#retention"
             )
         }
         return report

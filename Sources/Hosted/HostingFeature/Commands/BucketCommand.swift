@@ -34,7 +34,7 @@ struct BucketCommand: ParsableCommand {
             let connection = try BucketConnection(
                 configuration.bucket.location, configuration, logger: logger, version: Version.text)
         else {
-            throw CommandFailure(.configuration, "bucket.url is not set; see docs/hosting.md#buckets")
+            throw CommandFailure(.configuration, "bucket.url is not set; see docs/hosting/hosting.md#buckets")
         }
         defer { withExtendedLifetime(connection) {} }
         do { try await body(connection.store, identity) } catch let error as BucketError {

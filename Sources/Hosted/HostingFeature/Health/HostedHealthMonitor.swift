@@ -9,7 +9,7 @@ import Support
 import Synchronization
 
 /// Computes the health of hosted content for the status and the metrics, and sets its problems
-/// (docs/hosting.md).
+/// (docs/hosting/hosting.md).
 package final class HostedHealthMonitor: Sendable {
     private struct Report: Sendable {
         var status = HostedReport()

@@ -6,7 +6,7 @@ import ObjectStorage
 import Problems
 import Synchronization
 
-/// What a node may do with its bucket (docs/hosting.md#share-a-bucket).
+/// What a node may do with its bucket (docs/hosting/hosting.md#share-a-bucket).
 package enum BucketRole: String, Codable, Sendable {
     case owner
     /// The bucket was written by 0.3.0 and has no owner yet. The node may push, but not delete.

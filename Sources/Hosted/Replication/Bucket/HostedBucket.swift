@@ -8,7 +8,7 @@ import Problems
 import Support
 import Synchronization
 
-/// Keeps hosted content in a bucket that several nodes may share (docs/hosting.md).
+/// Keeps hosted content in a bucket that several nodes may share (docs/hosting/hosting.md).
 ///
 /// A record is written only under a lock, after its blobs were seen in the bucket under the same lock. Garbage collection
 /// excludes all such locks, so it never deletes a blob that a record needs.

@@ -6,7 +6,7 @@ import PullThrough
 import Support
 import Synchronization
 
-/// Exchanges hosted records and blobs with the other nodes that have the same tables (docs/hosting.md).
+/// Exchanges hosted records and blobs with the other nodes that have the same tables (docs/hosting/hosting.md).
 ///
 /// There is no leader. Every node reads the log of every other, a writer notifies all reachable nodes before it
 /// acknowledges, and a periodic poll delivers what a node has missed.

@@ -108,7 +108,7 @@ package struct MachineChecks {
         }
         return !configuration.hostsContent
             ? "free disk space, or remove pins"
-            : "free disk space, or delete old releases with a retention rule (docs/hosting.md#retention)"
+            : "free disk space, or delete old releases with a retention rule (docs/hosting/hosting.md#retention)"
     }
 
     /// Checks that git is installed if `[[go.git]]` needs it.

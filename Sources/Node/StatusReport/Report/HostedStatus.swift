@@ -1,7 +1,7 @@
 import Problems
 import Support
 
-/// The health of the images and modules that were pushed to a node or its replicas (docs/hosting.md).
+/// The health of the images and modules that were pushed to a node or its replicas (docs/hosting/hosting.md).
 public struct HostedStatus: Sendable, Codable, Equatable {
     /// The first entries of a list, and the length of the whole list.
     public struct List: Sendable, Codable, Equatable {

@@ -2,7 +2,7 @@ import GoModule
 import OCI
 import Support
 
-/// What the inventory and the rollouts give one enrolled site (docs/sites.md#scope).
+/// What the inventory and the rollouts give one enrolled site (docs/fleet/sites.md#scope).
 package struct SiteGrants: Sendable {
     /// Whether the site gets only the private content of its rollouts and patterns; nil for the node's default.
     package var isLimited: Bool?

@@ -1,4 +1,4 @@
-/// Checks the bearer tokens of the nodes of enrolled sites (docs/sites.md).
+/// Checks the bearer tokens of the nodes of enrolled sites (docs/fleet/sites.md).
 package protocol SiteLogins: Sendable {
     /// Called on the event loop for each request, so that a removal takes effect at once: must not block.
     /// - Returns: the site's name and the node's key, or nil if no current node has this token.

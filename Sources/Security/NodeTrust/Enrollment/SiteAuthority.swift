@@ -1,4 +1,4 @@
-/// The head office's record of a site's CA (docs/sites.md).
+/// The head office's record of a site's CA (docs/fleet/sites.md).
 package struct SiteAuthority: Codable, Sendable, Equatable {
     /// Who has the key of the CA that the site's clients trust.
     package enum Kind: String, Codable, Sendable, CaseIterable {

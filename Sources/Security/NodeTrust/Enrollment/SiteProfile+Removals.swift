@@ -1,6 +1,6 @@
 import Support
 
-// The nodes that were removed from a site (docs/reference/sites.md, "Removed nodes").
+// The nodes that were removed from a site (docs/fleet/reference/sites.md, "Removed nodes").
 
 extension SiteProfile {
     /// The start of the head office's 401 response to a node that it has removed. A node that it merely does not know,

@@ -1,6 +1,6 @@
 import Support
 
-/// A site as the head office's inventory defines it (docs/sites.md). Times are seconds since 1970.
+/// A site as the head office's inventory defines it (docs/fleet/sites.md). Times are seconds since 1970.
 package struct SiteRecord: Codable, Sendable, Equatable {
     package struct Node: Codable, Sendable, Equatable {
         /// The node's public key, as `edgenode key` prints it.

@@ -1,4 +1,4 @@
-/// The private content that a site may pull from the head office (docs/sites.md#scope).
+/// The private content that a site may pull from the head office (docs/fleet/sites.md#scope).
 package struct SiteScope: Codable, Sendable, Equatable {
     package enum Mode: String, Codable, Sendable, CaseIterable {
         /// All hosted content, and the whole repositories and modules of the site's rollouts.

@@ -1,4 +1,4 @@
-/// Decides how long a node waits for one of its site's other nodes before it prefetches (docs/sites.md).
+/// Decides how long a node waits for one of its site's other nodes before it prefetches (docs/fleet/sites.md).
 package struct NeighborCheck: Sendable {
     /// The result of one attempt to contact the neighbor.
     package enum Probe: Sendable {

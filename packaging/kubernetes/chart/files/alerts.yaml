@@ -139,7 +139,7 @@ groups:
           summary: "{{ $labels.instance }} failed to prefetch files of the list {{ $labels.list }} (missing: {{ $value }})"
           description: These files will be unavailable during a WAN outage. Run edgenode status for the last error.
 
-      # Hosted content (docs/hosting.md)
+      # Hosted content (docs/hosting/hosting.md)
       - alert: EdgenodeHostedMissing
         expr: edgenode_hosted_missing > 0
         for: 1m
