@@ -164,7 +164,7 @@ class ReleaseLab(unittest.TestCase):
         """Runs a code block of the manual's section on verification, with the signer of a release that is signed with a key."""
         shutil.copy(self.folder / "cosign.pub", cwd)
         commands = "".join(recipe("docs/releases.md", "Verify a download", number) for number in (3, index))
-        return self.as_user(commands.replace("ghcr.io/OWNER/REPO", REPOSITORY).replace("0.6.0", RELEASE), cwd)
+        return self.as_user(commands.replace("ghcr.io/OWNER/REPO", REPOSITORY).replace("0.7.0", RELEASE), cwd)
 
     def assert_usable(self):
         """Verifies the release as the manual says, pulls both platforms, and renders the chart without values."""

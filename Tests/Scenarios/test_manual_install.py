@@ -13,7 +13,7 @@ class Install(ChapterScenario):
         machine = Machine(self, "cache", shared=[BUILT.parent])
         self.wan.attach(machine)
         mount_program(machine)
-        machine.put("edgenode_0.6.0_amd64.deb", Packages(self).variant("0.6.0"))
+        machine.put("edgenode_0.7.0_amd64.deb", Packages(self).variant("0.7.0"))
         machine.run(f"echo 'nameserver {self.internet.address}' >/etc/resolv.conf && systemctl start docker")
         machine.run("cat >>/etc/ssl/certs/ca-certificates.crt", self.internet.certificate)
         chapter.run_step(machine.run, "Install the package")

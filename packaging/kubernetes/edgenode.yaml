@@ -174,7 +174,7 @@ spec:
       initContainers:
         # The kubelet creates the data directory owned by root.
         - name: folder
-          image: localhost/edgenode:0.6.0
+          image: localhost/edgenode:0.7.0
           imagePullPolicy: IfNotPresent
           args: [data-folder, --owner, "65532"]
           securityContext:
@@ -186,7 +186,7 @@ spec:
             - {name: data, mountPath: /var/lib/edgenode}
       containers:
         - name: edgenode
-          image: localhost/edgenode:0.6.0
+          image: localhost/edgenode:0.7.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           env:
@@ -239,7 +239,7 @@ spec:
             - {name: containerd-report, mountPath: /run/containerd-report, readOnly: true}
             - {name: host-ca, mountPath: /run/host-ca, readOnly: true}
         - name: containerd
-          image: localhost/edgenode:0.6.0
+          image: localhost/edgenode:0.7.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           args:

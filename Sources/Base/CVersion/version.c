@@ -1,7 +1,7 @@
 #include "version.h"
 
 // scripts/version.sh reads the release here.
-#define RELEASE "0.6.0"
+#define RELEASE "0.7.0"
 
 // packaging/version-object.sh compiles this file again with BUILD, and the linker prefers that definition.
 #ifndef BUILD

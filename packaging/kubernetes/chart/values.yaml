@@ -2,7 +2,7 @@
 mode: site
 
 # The image built by `make image`, or its name in your registry.
-image: localhost/edgenode:0.6.0
+image: localhost/edgenode:0.7.0
 # Pull secrets for that image, such as [{name: corp}]. They also count as pullSecrets.
 imagePullSecrets: []
 

@@ -46,7 +46,7 @@ struct PackageCommand: AsyncParsableCommand {
                 Needs dpkg-deb, but no network, login or configuration. The directory contains no secret.
 
                 EXAMPLE
-                  edgenode package sign --key upgrade.key --minimum-version 0.6.0 --output signed edgenode_*.deb
+                  edgenode package sign --key upgrade.key --minimum-version 0.7.0 --output signed edgenode_*.deb
                 """)
 
         @Argument(
@@ -79,8 +79,8 @@ struct PackageCommand: AsyncParsableCommand {
                 package if it has the public key in /etc/edgenode/upgrade.pub and runs the unit edgenode-run@edgenode.
 
                 EXAMPLE
-                  edgenode package publish --as site/edgenode:0.6.0 signed
-                  edgenode rollout create edgenode --from site/edgenode:0.6.0 --to '*' --canary shop-oslo
+                  edgenode package publish --as site/edgenode:0.7.0 signed
+                  edgenode rollout create edgenode --from site/edgenode:0.7.0 --to '*' --canary shop-oslo
                 """)
 
         @Argument(
