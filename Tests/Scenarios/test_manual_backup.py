@@ -1,4 +1,4 @@
-"""Runs the examples of docs/hosting/backup.md."""
+"""Runs the examples of docs/hosting/backup.md and docs/fleet/backup.md."""
 
 import re
 import subprocess
@@ -33,7 +33,7 @@ class Backup(BucketChapter):
         hq.run("docker save -o app.tar quay.io/team/app:2")
 
     def replace_head_office(self, old, shop):
-        page = self.page
+        page = self.chapter("fleet/backup")
         token = re.search(r"echo (\S+) \|", old.run(f"edgenode site config --all --set 'bandwidth.rate={RATE}' && edgenode site add shop-oslo"))[1]
         self.configure(shop, "interval", '[fleet]\ninterval = "5s"\n')
         shop.run("edgenode join -", token)
@@ -43,7 +43,7 @@ class Backup(BucketChapter):
 
         hq = self.machine("hq")
         copy(old, hq, "/srv/backup/edgenode")
-        page.run(hq.run, "Replace a machine")
+        self.page.run(hq.run, "Replace a machine")
         self.wait_until_ready(hq)
         shop.run("systemctl start edgenode")
         page.eventually(hq.run, "Restore a head office")
