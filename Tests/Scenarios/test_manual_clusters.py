@@ -80,7 +80,8 @@ class Clusters(ChapterScenario):
         wait_until(lambda: alive(self.edge1) == ["edge2", "edge3", "edge4"], "edge4 is back with its new key")
         self.assertIn("nginx:1.27", self.edge4.run("edgenode ls"))
 
-        self.oslo[1].put("root.key", self.edge1.run("cat /var/lib/edgenode/cluster/root.key").encode())
+        self.page.run(self.edge1.run, "Save the root key")
+        self.oslo[1].put("root.key", self.edge1.get("root.key"))
         self.page.run(self.oslo[1].run, "Restore a saved root key")
         self.oslo[1].run("rm /var/lib/edgenode/cluster/root.key")
 
@@ -92,7 +93,10 @@ class Clusters(ChapterScenario):
     def move_to_new_cluster(self):
         _, edge2, edge3 = self.oslo
         self.edge1.run("systemctl stop edgenode")
-        self.page.run(edge3.run, MOVE, 1, token_in(self.page.run(edge2.run, MOVE, 0)))
+        created = self.page.run(edge2.run, MOVE, 0)
+        joined = self.page.run(edge3.run, MOVE, 1, token_in(created))
+        for output in created, joined:
+            self.assertIn("replaced the token in /etc/edgenode/join.token", output)
         edge3.run("systemctl restart edgenode")
         wait_until(lambda: alive(edge2) == ["edge3"], "the members meet in the new cluster")
         for node in edge2, edge3:

@@ -36,13 +36,11 @@ class ThreeMachines(Cluster, UsedSite):
     def test_each_survivor_serves_real_clients_during_an_outage(self):
         self.install_nodes()
         first, second, third = self.nodes
-        self.tutorial.run(first.run, "Create the cluster")
-        for node in second, third:
-            node.put("join.token", first.get("join.token"))
-        in_parallel(lambda node: self.tutorial.run(node.run, "Start the nodes with a seed list", 0), self.nodes)
+        token = re.search(r"echo (\S+) \|", self.tutorial.run(first.run, "Create the cluster"))[1]
+        in_parallel(lambda node: self.tutorial.run(node.run, "Join the other machines", 0, {"JOIN_TOKEN": token}), [second, third])
         self.configure_client()
         self.configure_builder()
-        self.tutorial.run(first.run, "Start the nodes with a seed list", 1)
+        self.tutorial.run(first.run, "Join the other machines", 1)
         self.use_only(first)
         self.assertIn("Already exists", self.tutorial.run(self.client.run, "Pull an image and a module", 0))
         self.wait_until_safe(images=1, modules=1)
@@ -74,6 +72,31 @@ class ThreeMachines(Cluster, UsedSite):
         for index in 1, 2:
             in_parallel(lambda node, index=index: self.tutorial.run(node.run, "Clean up", index), self.nodes)
         self.tutorial.assert_finished()
+
+
+class SeedList(Cluster):
+    """Creates the cluster with the seed list of docs/clusters.md, which the tutorial names for configuration management."""
+
+    def test_the_survivors_serve_real_clients_during_an_outage(self):
+        self.install_nodes()
+        first, *others = self.nodes
+        configuration, create, start = (recipe("docs/clusters.md", "Use one file on all machines", index) for index in (0, 1, 2))
+        for number, node in enumerate(self.nodes, 1):
+            configuration = configuration.replace(f"10.0.0.{number}:", f"{node.address}:")
+        first.run(create)
+        for node in others:
+            node.put("join.token", first.get("join.token"))
+        for node in self.nodes:
+            node.run("cat >/etc/edgenode/cluster.toml", configuration)
+        in_parallel(lambda node: node.run(start), self.nodes)
+        self.configure_client()
+        self.fill_through_first_node()
+
+        self.site.cut_link()
+        self.lose(first)
+        for node in others:
+            self.assert_serves(node)
+        self.assert_crossed_once()
 
 
 class EnrolledSite(SiteCache):
