@@ -1,4 +1,4 @@
-"""The examples of docs/go-modules.md."""
+"""The examples of docs/go-modules.md and docs/hosting/reference/caching.md."""
 
 import base64
 import shutil
@@ -55,12 +55,13 @@ class GoModules(ChapterScenario):
         page.run(shell, "Verification")
         shell("go mod edit -droprequire corp.example/lib")
 
+        hosting = self.chapter("hosting/reference/caching")
         edge.run("useradd -m developer && echo 'developer ALL=NOPASSWD: ALL' >/etc/sudoers.d/developer")
         create_repository(edge, "/home/developer/api", "api", "v1.0.0", "developer")
         edge.run("install -m 640 -g edgenode /dev/null /etc/edgenode/credentials && edgenode token ci >>/etc/edgenode/credentials")
-        self.configure(edge, "go", '[access]\ncredentials_file = "/etc/edgenode/credentials"\n' + page.file("Publish a module"))
+        self.configure(edge, "go", '[access]\ncredentials_file = "/etc/edgenode/credentials"\n' + hosting.file("Publish a module"))
         for index in 0, 1:
-            page.run(lambda commands: edge.run("cd /home/developer/api && runuser -u developer -- bash -e", commands), "Publish a module", index)
+            hosting.run(lambda commands: edge.run("cd /home/developer/api && runuser -u developer -- bash -e", commands), "Publish a module", index)
 
         # Last, because the outage does not end.
         self.internet.down = True

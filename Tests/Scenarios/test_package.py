@@ -121,7 +121,7 @@ class Recipes(Installed):
         package = build_package(self)
         office, shop = self.machine("edge", package), self.machine("second", package)
         office.connect(shop)
-        steps = (recipe("docs/parents.md", "Connect to a parent by hand", index) for index in range(3))
+        steps = (recipe("docs/parents.md", "Connect to a parent", index) for index in range(3))
         at_office, at_shop, restart = (step.replace("hq.corp.example", "edge") for step in steps)
         for machine, text in (office, at_office), (shop, at_shop):
             machine.run("apt install -y ./edgenode_*.deb && cat >>/etc/edgenode/cluster.toml\n" + restart, text + "\n")
