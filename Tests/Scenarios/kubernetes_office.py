@@ -16,7 +16,7 @@ from kubernetes_release import NODE_IMAGE, node_image
 from machines import recipe
 from test_chart import parse_yaml
 
-PAGE, NAMESPACE = "docs/kubernetes.md", "head-office"
+PAGE, NAMESPACE = "docs/fleet/kubernetes.md", "head-office"
 
 
 class OfficeCluster(Cluster):

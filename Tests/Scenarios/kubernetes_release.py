@@ -21,7 +21,7 @@ from machines import recipe
 
 INSTALL = "docs/kubernetes.md", "Install from a checkout"
 UPGRADE = "docs/upgrade.md", "Upgrade or roll back the chart"
-JOIN = "docs/kubernetes.md", "Join a Kubernetes cluster to a fleet"
+JOIN = "docs/fleet/kubernetes.md", "Join a Kubernetes cluster to a fleet"
 NODE_IMAGE, NEXT_IMAGE = "registry.corp.example/edgenode:0.7.0", "registry.corp.example/edgenode:next"
 PUBLIC, PRIVATE = "docker.io/shop/till:1", f"{PRIVATE_REGISTRY}/shop/payments:1"
 

@@ -1,4 +1,4 @@
-"""The chart's mode head-office, and the commands of its pod (docs/kubernetes.md)."""
+"""The chart's mode head-office, and the commands of its pod (docs/fleet/kubernetes.md)."""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""A head office from the chart under real kubelets (docs/kubernetes.md)."""
+"""A head office from the chart under real kubelets (docs/fleet/kubernetes.md)."""
 
 import base64
 import contextlib

@@ -1,4 +1,4 @@
-"""A head office from the chart behind a real Traefik, in a cluster that reports the version of K3s (docs/kubernetes.md#on-k3s)."""
+"""A head office from the chart behind a real Traefik, in a cluster that reports the version of K3s (docs/fleet/kubernetes.md#on-k3s)."""
 
 import contextlib
 import os

@@ -1,4 +1,7 @@
-"""Runs the examples of docs/kubernetes.md under real kubelets. One cluster is both the head office and its site."""
+"""Runs the examples of docs/kubernetes.md and docs/fleet/kubernetes.md under real kubelets.
+
+One cluster is both the head office and its site.
+"""
 
 import contextlib
 import unittest
@@ -56,7 +59,7 @@ class Kubernetes(unittest.TestCase):
         page.run(shell, "Pull secrets")
 
     def run_head_office(self):
-        page, cluster, shell = self.page, self.cluster, self.cluster.run
+        page, cluster, shell = Chapter("fleet/kubernetes"), self.cluster, self.cluster.run
         cluster.add_volume(cluster.workers[0])
         page.run(shell, "Run a head office on Kubernetes")
         cluster.assign_address()
@@ -72,6 +75,7 @@ class Kubernetes(unittest.TestCase):
         cluster.push(f"{OFFICE}/site/app:1", application("1"))
         page.run(shell, "Connect CI", 1)
         page.run_step(shell, "Change sites and tokens")
+        page.assert_finished()
 
     def test_chapter(self):
         self.page, self.cluster = Chapter("kubernetes"), OfficeCluster(self.enterContext(contextlib.ExitStack()))
