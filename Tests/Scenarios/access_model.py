@@ -1,4 +1,4 @@
-"""The rules of docs/reference/access.md#who-may-do-what, written down a second time. Shares nothing with the program."""
+"""The rules of docs/hosting/reference/access.md#who-may-do-what, written down a second time. Shares nothing with the program."""
 
 from collections import namedtuple
 

@@ -4,14 +4,21 @@ import re
 from functools import partial
 
 from chapters import ChapterScenario
-from harness import wait_until
+from company_hosts import add_hosts
+from harness import basic, wait_until
+from upstreams import Image, Registry
 
 HOST, PASSWORD = "cache.corp.example:4890", "correct-horse-battery"
+REGISTRY, REGISTRY_PASSWORD = "registry.corp.example", "registry-password"
 STORAGE = '[storage]\ndriver = "vfs"\nrunroot = "/run/containers/storage"\ngraphroot = "/var/lib/containers/storage"\n'
 
 
 class Access(ChapterScenario):
     def test_chapter(self):
+        registry = Registry(logins=[basic("edge", REGISTRY_PASSWORD)])
+        for name in "till", "vault":
+            registry.add(name, "1", Image(name))
+        add_hosts(self, self.internet, {REGISTRY: registry})
         page, node = self.chapter("access"), self.machine("cache")
         run = partial(page.run, node.run)
         self.configure(node, "listen", '[node]\nlisten = ["0.0.0.0:4890"]\n')
@@ -30,14 +37,12 @@ class Access(ChapterScenario):
         run("Add users and tokens", 2)
         run("Log in from a client", 0, token)
 
-        rules = "Restrict who may pull and push"
+        rules = "Restrict who may pull"
+        node.run("install -m 640 -g edgenode /dev/stdin /etc/edgenode/registry.password", REGISTRY_PASSWORD)
         self.configure(node, "access", page.file(rules))
         run(rules)
-        node.run("echo 1 >release && tar -c release | podman import - release")
-        for name in "till", "vault":
-            node.run(f"podman push --creds alice:{PASSWORD} release {HOST}/site/{name}:1")
         run(rules, 1, token)
-        self.assertIn('"1"', node.run(f"curl -fs -u alice:{PASSWORD} https://{HOST}/v2/site/vault/tags/list"))
+        self.assertIn('"1"', node.run(f"curl -fs -u alice:{PASSWORD} https://{HOST}/v2/{REGISTRY}/vault/tags/list"))
 
         self.configure(node, "login", page.file("Require credentials for everything"))
         node.run("edgenode reload")

@@ -22,7 +22,8 @@ from upstreams import Image, Registry, module_zip
 from vulnerability_data import DatabaseServer, advisory, database
 
 API = "/api/v1/"
-# The protocols between nodes, and the download of content. docs/reference/http.md lists them instead.
+# The protocols between nodes, and the download of content. docs/reference/http.md and
+# docs/fleet/reference/http.md list them instead.
 OTHER_PATHS = {
     API + path
     for path in (
@@ -50,8 +51,8 @@ def paths_in_sources():
 class OpenAPIFile(unittest.TestCase):
     def test_has_every_path_in_the_sources(self):
         self.assertEqual(paths_in_sources() - OTHER_PATHS, {path for path in document()["paths"] if path.startswith(API)})
-        page = (ROOT / "docs/reference/http.md").read_text()
-        self.assertEqual([path for path in OTHER_PATHS if f"`{path}" not in page], [])
+        pages = (ROOT / "docs/reference/http.md").read_text() + (ROOT / "docs/fleet/reference/http.md").read_text()
+        self.assertEqual([path for path in OTHER_PATHS if f"`{path}" not in pages], [])
 
     def test_has_every_method_of_the_access_matrix(self):
         """The matrix checks that it has a row for each route, and that nodes refuse all other methods."""
