@@ -88,7 +88,7 @@ if has_target soak; then
     # Outside of their parts, the longest suites need two hours of CPU time, and share the processors with three others.
     limits=(--seconds 43200 ${minutes:+--minutes "$minutes"})
     # Building a release takes longer than most limits, so a limited run uses only those that exist.
-    [[ -n $v060 || $needs != *V060* ]] || v060=$(scripts/build-commit.sh ${minutes:+--if-built} 7b7b0eb6)
+    [[ -n $v060 || $needs != *V060* ]] || v060=$(scripts/build-commit.sh ${minutes:+--if-built} c023cab5)
     [[ -n $latest || $needs != *LATEST* ]] || latest=$(scripts/build-commit.sh ${minutes:+--if-built} 508b56a8)
     [[ -n $previous || $needs != *PREVIOUS* ]] || previous=$(scripts/build-commit.sh ${minutes:+--if-built} 243caf47)
     [[ -n $older || $needs != *OLDER* ]] || older=$(scripts/build-commit.sh ${minutes:+--if-built} 862ec42a)

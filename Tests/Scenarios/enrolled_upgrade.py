@@ -13,14 +13,16 @@ NOISE_SIZE = 3_000_000
 
 
 class EnrolledUpgrade(SiteTutorial):
-    def set_up_fleet(self, commit, program, version):
-        """Oslo has one node and Bergen has two. Both have the first release."""
+    def set_up_fleet(self, commit, program, version, has_client_node=False):
+        """Oslo has one node and Bergen has two. Both have the first release. `has_client_node` applies to Oslo's till."""
         source = check_out(self, commit)
         self.set_up_head_office(Tutorial("head-office-and-sites", source), build_package(self, source, program))
         self.assertEqual(version_of(self.package).partition("+")[0], version)
         self.new = build_package(self)
-        self.shops = [self.open_shop("shop-oslo", 1), self.open_shop("shop-bergen", 2)]
+        self.shops = [self.open_shop("shop-oslo", 1, has_client_node), self.open_shop("shop-bergen", 2)]
         self.nodes = [node for shop in self.shops for node in shop.nodes]
+        for shop in self.shops:
+            shop.client_nodes = [shop.till] if "CLIENT_TOKEN" in shop.values else []
         self.ci.run(f"head -c {NOISE_SIZE} /dev/urandom >/opt/noise")
         self.image_ids = {1: self.release("Roll out a release", 1, {"usr/bin/bash": "opt/noise"})}
         for shop in self.shops:

@@ -33,7 +33,7 @@ def system_requirement(is_met: object, reason: str):
 
 needs_root = system_requirement(os.geteuid() == 0, "namespaces and mounts need root")
 needs_browser = system_requirement(os.access("/usr/bin/chromium", os.X_OK), "needs Debian's chromium")
-needs_v060 = unittest.skipUnless(V060, "needs a build of commit 7b7b0eb6 in EDGENODE_V060; make soak")
+needs_v060 = unittest.skipUnless(V060, "needs a build of commit c023cab5 in EDGENODE_V060; make soak")
 needs_latest = unittest.skipUnless(LATEST, "needs a build of commit 508b56a8 in EDGENODE_LATEST; make soak")
 needs_previous = unittest.skipUnless(PREVIOUS, "needs a build of commit 243caf47 in EDGENODE_PREVIOUS; make soak")
 needs_older = unittest.skipUnless(OLDER, "needs a build of commit 862ec42a in EDGENODE_OLDER; make soak")

@@ -1,4 +1,4 @@
-"""Signing packages offline, weak keys, minimum versions and key rotation (docs/upgrade.md)."""
+"""Signing packages offline, weak keys, minimum versions and key rotation (docs/fleet/upgrade.md)."""
 
 import base64
 import json
@@ -9,7 +9,7 @@ from pathlib import Path
 import test_upgrade_rollout as rollout
 from harness import PROGRAM, ROOT
 from machines import recipe
-from upgrades import CRASHING, PAGE, install
+from upgrades import CRASHING, FLEET_PAGE, install
 
 STORED = ROOT / "Tests/Data/releases/signed-directory"
 MINIMUM = "/var/lib/edgenode-upgrade/minimum-version"
@@ -137,14 +137,14 @@ class MinimumVersion(SignedFleet):
 
 class KeyRotation(SignedFleet):
     def roll_out_keys(self, keys: str, signer: str) -> str:
-        self.office.run(f"cat {keys} >keys.pub\n" + recipe(PAGE, "Replace the signing key"))
+        self.office.run(f"cat {keys} >keys.pub\n" + recipe(FLEET_PAGE, "Replace the signing key"))
         version: str = self.office.run("dpkg-deb --field edgenode-keys.deb Version").strip()
         self.sign_and_roll_out("edgenode-keys.deb", signer, f"--key {signer}")
         self.assert_result(version)
         return version
 
     def test_packages_replace_the_key(self) -> None:
-        self.office.run(recipe(PAGE, "Create a signing key").replace("upgrade.", "new."))
+        self.office.run(recipe(FLEET_PAGE, "Create a signing key").replace("upgrade.", "new."))
         self.office.put("edgenode_2.deb", self.packages.variant("2"))
         self.roll_out_keys("upgrade.pub new.pub", "upgrade.key")
         version = self.roll_out_keys("new.pub", "new.key")

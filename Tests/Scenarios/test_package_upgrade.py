@@ -1,4 +1,4 @@
-"""A head office and two sites, set up as the manual of 0.3.0 says, are upgraded with the commands of docs/upgrade.md."""
+"""A head office and two sites, set up as the manual of 0.3.0 says, are upgraded with the commands of docs/fleet/upgrade.md."""
 
 import json
 import re
@@ -8,9 +8,15 @@ from harness import wait_until
 from machines import Machine, build_package, check_out, recipe
 from networks import Network, ShopNetwork
 from requirements import OLDER, needs_older, needs_root, needs_tools
-from upgrades import PAGE, status, upgrade, version_of
+from upgrades import (
+    FLEET_OLDER_VERSIONS,
+    FLEET_PAGE,
+    OLDER_VERSIONS,
+    back_up_and_upgrade,
+    status,
+    version_of,
+)
 
-OLDER_VERSIONS = "docs/reference/older-versions.md"
 OFFICE = "hq.corp.example:4890"
 CONFIGURE = "cat >>/etc/edgenode/cluster.toml"
 OFFICE_SETTINGS = """
@@ -116,17 +122,18 @@ class FleetUpgrade(unittest.TestCase):
 
     def check_upgrade(self, first, second):
         for machine in first:
-            upgrade(self, machine, self.new)
+            back_up_and_upgrade(self, machine, self.new)
         self.release()
         for machine in second:
-            upgrade(self, machine, self.new)
+            back_up_and_upgrade(self, machine, self.new)
 
         def versions():
             return [node.get("health", {}).get("version") for site in self.fleet() for node in site["nodes"]]
 
         wait_until(lambda: versions() == [version_of(self.new)] * 2, "the sites report the new version")
-        self.office.run(recipe(PAGE, "Upgrade a head office and its sites"))
-        self.assertIn("adopted 2 sites", self.office.run(recipe(OLDER_VERSIONS, "After an upgrade from 0.3.0")))
+        self.office.run(recipe(FLEET_PAGE, "Finish the upgrade"))
+        self.office.run(recipe(OLDER_VERSIONS, "After an upgrade from 0.3.0"))
+        self.assertIn("adopted 2 sites", self.office.run(recipe(FLEET_OLDER_VERSIONS, "Upgrade from 0.3.0 or earlier")))
         if self.office in second:
             self.sites[0].run(recipe(OLDER_VERSIONS, "After an upgrade from 0.3.0", 1))
         wait_until(lambda: "inherited  shop-oslo.internal" in self.office.run("sudo edgenode tls grants"), "the member keeps its name")

@@ -1,37 +1,177 @@
-"""Three nodes with a seed list, set up as the manual of 0.5.0 says, are upgraded with docs/upgrade.md while a till pulls."""
+"""Three nodes with a seed list, set up as the manual of an earlier release says, are upgraded with docs/upgrade.md while tills pull."""
 
 import json
 import re
 
+from aged_stores import AgedStores
+from chapters import Chapter
 from harness import wait_until
 from internet import FILE_SIZE
 from machines import build_package, check_out, recipe
 from puller import Puller, pull_commands
-from requirements import LATEST, needs_latest
-from site_cache import DOCKER_IMAGE, SiteCache, set_firewall
+from requirements import LATEST, V060, needs_latest, needs_v060
+from site_cache import DOCKER_IMAGE, SiteCache, set_firewall, status
 from site_tutorial import GO, in_parallel
 from tutorials import Tutorial
-from upgrades import PAGE, change_package, upgrade, version_of
+from upgrades import (
+    OLDER_VERSIONS,
+    PAGE,
+    REFERENCE,
+    asks_to_secure_clients,
+    assert_only_a_new_token_joins,
+    back_up_and_upgrade,
+    change_package,
+    upgrade,
+    version_of,
+)
 
 PULLS = pull_commands(f"docker.io/library/{DOCKER_IMAGE}", "example.com/base@v1.2.0")
 LIBRARIES = "libisal2 libpsl5 libsodium23 libsqlite3-0"
 
 
-@needs_latest
 class SeedListCluster(SiteCache):
-    """`self.till` pulls in a loop from all nodes, and `self.client` checks one node at a time. Both keep the settings of 0.5.0."""
+    """`self.till` pulls in a loop from all nodes, and `self.client` checks one node at a time. Both keep the earlier release's settings."""
+
+    def set_up_release(self, commit, program, version):
+        """Makes the earlier release the one that `install` installs, and returns its sources."""
+        source = check_out(self, commit)
+        self.new, self.package = self.package, build_package(self, source, program)
+        self.assertEqual(version_of(self.package).partition("+")[0], version)
+        return source
+
+    def boot_till(self, name):
+        till = self.boot(name, self.site)
+        till.run(f"ln -s {GO}/bin/go /usr/bin/go; useradd -m pulls")
+        return till
+
+    def configure_tills(self):
+        self.till = self.boot_till("till2")
+        self.till.run("systemctl start docker")
+        self.configure(self.client, "root")
+        self.configure(self.till, "pulls")
+
+
+@needs_v060
+class FullClusterOf060(SeedListCluster):
+    """The stores are full and have deduplicated layers. Two client nodes pull in a loop too."""
 
     def setUp(self):
         super().setUp()
-        source = check_out(self, "508b56a8")
-        self.new, self.package = self.package, build_package(self, source, LATEST)
-        self.assertRegex(version_of(self.package), r"^0\.5\.0")
+        self.tutorial = Tutorial("three-machines", self.set_up_release("c023cab5", V060, "0.6.0"))
+        self.chapter = Chapter("upgrade")
+        self.create_cluster()
+        self.stores = AgedStores(self, self.internet, self.nodes)
+        self.stores.fill()
+        self.configure_tills()
+        self.old_token = self.client_token()
+        self.client_nodes = in_parallel(self.join, [self.boot_till(f"laptop{number}") for number in (1, 2)])
+
+    def create_cluster(self):
+        first, *others = self.nodes
+        in_parallel(self.install, self.nodes)
+        self.tutorial.run(first.run, "Create the cluster")
+        for node in others:
+            node.put("join.token", first.get("join.token"))
+        in_parallel(lambda node: self.tutorial.run(node.run, "Start the nodes with a seed list"), self.nodes)
+        self.wait_for_members()
+
+    def configure(self, till, user):
+        nodes, containers, go, reload = self.tutorial.blocks["Point the client at the nodes", 0][0].splitlines()
+        till.run(f"su -l {user}", f"{nodes}\n{go}")
+        # The general script skips a containerd that only docker uses.
+        till.run("\n".join([nodes, containers, containers.replace("client-config", "client-config/containerd"), reload]))
+
+    def client_token(self):
+        return self.nodes[0].run("edgenode cluster invite --client 2>/dev/null")
+
+    def join(self, laptop):
+        self.install(laptop)
+        laptop.run("systemctl start docker")
+        print(laptop.run("edgenode join -", self.old_token), flush=True)
+        return laptop
+
+    def test_no_pull_fails_and_the_content_stays(self):
+        first, laptop = self.nodes[0], self.client_nodes[0]
+        self.assert_serves(first)
+        self.pullers = [Puller(self, till, PULLS) for till in (self.till, *self.client_nodes)]
+        self.wait_for_pulls()
+        self.stores.top_up()
+        self.stores.assert_full_and_deduplicated()
+
+        for machine in *self.nodes, *self.client_nodes:
+            upgrade(self, machine, self.new)
+            self.resume(machine)
+        for machine in first, laptop:
+            change_package(self, machine, self.package, PAGE, "Go back to the previous version")
+            self.resume(machine)
+            upgrade(self, machine, self.new)
+            self.resume(machine)
+        self.secure_clients()
+        self.wait_until_safe()
+
+        self.site.cut_link()
+        self.assert_client_nodes_get_the_builds()
+        for puller in self.pullers:
+            puller.finish()
+            self.assertEqual([pull for pull in puller.pulls if pull.error], [])
+        self.assert_survives_each_loss()
+        self.site.restore_link()
+
+        assert_only_a_new_token_joins(self, laptop, self.old_token, self.client_token())
+        laptop.run("\n".join(PULLS.values()))
+        self.stores.overflow()
+
+    def wait_for_pulls(self):
+        in_parallel(Puller.wait_for_pull, self.pullers)
+
+    def resume(self, machine):
+        """Waits until the site is ready for the next restart."""
+        for puller in self.pullers:
+            puller.note_restart(machine)
+        self.wait_for_members()
+        self.chapter.eventually(self.nodes[0].run, "Upgrade a cluster")
+        self.wait_for_pulls()
+
+    def secure_clients(self):
+        self.assertEqual([asks_to_secure_clients(node) for node in self.nodes], [True] * 3)
+        self.chapter.run(self.nodes[0].run, "Client nodes of 0.6.0")
+        wait_until(lambda: not any(map(asks_to_secure_clients, self.nodes)), "no node asks for `secure-clients`")
+        self.wait_for_pulls()
+
+    def wait_until_safe(self):
+        """A full zone of 0.6.0 keeps one copy of new content, so the upgraded nodes must make room for the second."""
+
+        def is_safe():
+            offline = status(self.nodes[0]).get("offline", {})
+            return all(0 < offline.get(kind, {}).get("used", 0) == offline[kind]["safe"] for kind in ("images", "modules"))
+
+        try:
+            wait_until(is_safe, "the content in use survives the loss of a node", 180)
+        finally:
+            print(self.nodes[0].run("edgenode status || true; edgenode ls --site", check=False), flush=True)
+
+    def assert_client_nodes_get_the_builds(self):
+        """No client has pulled these images, and their layers are still as release 0.6.0 has deduplicated them."""
+        self.assertEqual([self.stores.has_deduplicated_builds(node) for node in self.nodes], [True] * 3)
+        builds = {name: image for images in self.stores.builds.values() for name, image in images.items()}
+
+        def pull(laptop):
+            for name, image in builds.items():
+                output = laptop.run(f"docker pull {name}")
+                self.assertIn("Pull complete", output)
+                self.assertIn(f"Digest: {image.digest}", output)
+
+        in_parallel(pull, self.client_nodes)
+
+
+@needs_latest
+class ClusterOf050(SeedListCluster):
+    def setUp(self):
+        super().setUp()
+        source = self.set_up_release("508b56a8", LATEST, "0.5.0")
         self.tutorial, self.old_page = Tutorial("head-office-and-sites", source), source / "docs" / "manual-setup.md"
         self.create_cluster()
-        self.till = self.boot("till2", self.site)
-        self.till.run(f"ln -s {GO}/bin/go /usr/bin/go; systemctl start docker; useradd -m pulls")
-        self.configure(self.client, "root")
-        self.configure(self.till, "pulls")
+        self.configure_tills()
 
     def old_recipe(self, heading, index=0):
         """The manual advises addresses instead of names if the DNS server is beyond the link."""
@@ -73,8 +213,8 @@ class SeedListCluster(SiteCache):
 
         for node in self.nodes:
             puller.wait_for_pull()
-            node.run(recipe(PAGE, "Upgrade from 0.5.0"))
-            upgrade(self, node, self.new)
+            node.run(recipe(OLDER_VERSIONS, "Upgrade from 0.5.0"))
+            back_up_and_upgrade(self, node, self.new)
             puller.note_restart(node)
             node.run("apt autoremove -y")
             self.wait_for_members()
@@ -91,7 +231,7 @@ class SeedListCluster(SiteCache):
         self.assert_nothing_crossed(downloads, received)
 
         # The first node has the root key, and returns with an empty cache.
-        change_package(self, first, self.package, "Go back to the previous version")
+        change_package(self, first, self.package, REFERENCE, "Go back after a migration")
         puller.note_restart(first)
         self.wait_for_members()
         # Release 0.5.0 downloads what the till asks for until it knows what its peers have.
@@ -127,7 +267,7 @@ class SeedListCluster(SiteCache):
             return [node.name for node in self.nodes if "edgenode cluster trust" in node.run("edgenode doctor", check=False)]
 
         self.assertTrue(warnings())
-        self.nodes[0].run(recipe(PAGE, "Trust in a cluster of 0.5.0"))
+        self.nodes[0].run(recipe(OLDER_VERSIONS, "Trust in a cluster of 0.5.0"))
         wait_until(lambda: not warnings(), "no node asks for `cluster trust`")
 
     def assert_new_image_crosses_once(self, nodes):

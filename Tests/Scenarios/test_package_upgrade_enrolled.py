@@ -1,4 +1,4 @@
-"""A head office and two shops, set up as the tutorial of 0.4.0 says, are upgraded with docs/upgrade.md while their tills pull."""
+"""A head office and two shops, set up as the tutorial of 0.4.0 says, are upgraded with docs/fleet/upgrade.md while their tills pull."""
 
 import re
 
@@ -7,7 +7,7 @@ from harness import wait_until
 from machines import recipe
 from requirements import PREVIOUS, needs_previous
 from site_tutorial import in_parallel
-from upgrades import PAGE, upgrade, version_of
+from upgrades import FLEET_OLDER_VERSIONS, FLEET_PAGE, back_up_and_upgrade, version_of
 
 
 @needs_previous
@@ -16,12 +16,12 @@ class UpgradeByHand(EnrolledUpgrade):
         self.set_up_fleet("243caf47", PREVIOUS, "0.4.0")
 
     def upgrade_office(self):
-        upgrade(self, self.office, self.new)
+        back_up_and_upgrade(self, self.office, self.new)
 
     def upgrade_shops(self):
         for shop in self.shops:
             for node in shop.nodes:
-                upgrade(self, node, self.new)
+                back_up_and_upgrade(self, node, self.new)
                 shop.puller.note_restart(node)
                 self.wait_for_pulls()
 
@@ -32,13 +32,13 @@ class UpgradeByHand(EnrolledUpgrade):
             self.release_as_delta()
             self.assert_served_offline(len(self.image_ids))
         wait_until(lambda: self.fleet() == [("ok", version_of(self.new))] * 3, "the sites report the new version", seconds=180)
-        self.office.run(recipe(PAGE, "Upgrade a head office and its sites"))
+        self.office.run(recipe(FLEET_PAGE, "Finish the upgrade"))
         for shop in self.shops:
             shop.puller.finish()
 
         # The steps after the upgrade: Oslo's CA key moves to the head office, and each till runs the clients' command again.
         oslo = self.shops[0]
-        move, doctor, show = recipe("docs/reference/older-versions.md", "Move a site's CA key to the head office").splitlines()
+        move, doctor, show = recipe(FLEET_OLDER_VERSIONS, "Move a site's CA key to the head office").splitlines()
         self.assertIn("site CA", oslo.nodes[0].run(doctor, check=False))
         served = "curl -fsSk https://127.0.0.1:4890/client-config/ca.crt"
         shared = oslo.nodes[0].run(served)

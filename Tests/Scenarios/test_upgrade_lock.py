@@ -1,4 +1,4 @@
-"""The upgrade script shares dpkg with other programs (docs/reference/upgrades.md). dpkg is real; the node and systemd are stand-ins."""
+"""The upgrade script shares dpkg with other programs (docs/fleet/reference/upgrades.md). dpkg is real; the node and systemd are stand-ins."""
 
 import subprocess
 import tempfile

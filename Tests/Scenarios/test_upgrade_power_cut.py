@@ -1,4 +1,4 @@
-"""The power fails at each step of an upgrade by a rollout, and the machine boots again (docs/reference/upgrades.md)."""
+"""The power fails at each step of an upgrade by a rollout, and the machine boots again (docs/fleet/reference/upgrades.md)."""
 
 from harness import wait_until
 from test_upgrade_rollout import Fleet

@@ -1,4 +1,4 @@
-"""Upgrades edgenode by a rollout of its package (docs/upgrade.md)."""
+"""Upgrades edgenode by a rollout of its package (docs/fleet/upgrade.md)."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""Small packages of edgenode for machines.py, and the commands of docs/upgrade.md."""
+"""Small packages of edgenode for machines.py, and the commands of docs/upgrade.md and docs/fleet/upgrade.md."""
 
 import json
 import re
@@ -10,7 +10,9 @@ from pathlib import Path
 from harness import PROGRAM, ROOT
 from machines import recipe
 
-PAGE = "docs/upgrade.md"
+PAGE, FLEET_PAGE = "docs/upgrade.md", "docs/fleet/upgrade.md"
+REFERENCE, OLDER_VERSIONS = "docs/reference/upgrades.md", "docs/reference/older-versions.md"
+FLEET_OLDER_VERSIONS = "docs/fleet/reference/older-versions.md"
 BUILT = Path(PROGRAM).resolve()
 # Where `mount_program` puts it, because the service sees neither /tmp nor /home.
 REAL = "/opt/edgenode"
@@ -66,25 +68,31 @@ def status(machine):
     return json.loads(machine.run("sudo -u edgenode edgenode status --json"))
 
 
-def change_package(case, machine, package, heading):
+def change_package(case, machine, package, page, heading):
     """Runs the commands of a section, which must start the package's version and keep the node's key and configuration."""
-    facts = "sudo -u edgenode edgenode key; find /etc/edgenode -type f | sort | xargs sha256sum"
+    # The package maintains the files of the clients' proxy.
+    facts = "sudo -u edgenode edgenode key; find /etc/edgenode -type f ! -path '/etc/edgenode/proxy/*' | sort | xargs sha256sum"
     before = machine.run(facts)
     machine.run("rm -f edgenode_*.deb")
     machine.put(package.name, package.read_bytes())
-    print(machine.run(recipe(PAGE, heading)), flush=True)
+    print(machine.run(recipe(page, heading)), flush=True)
     case.assertEqual(status(machine)["node"]["version"], version_of(package))
     case.assertEqual(machine.run(facts), before)
     case.assertEqual(machine.run("find /var/lib/edgenode ! -user edgenode"), "")
 
 
 def upgrade(case, machine, package):
-    change_package(case, machine, package, "Upgrade a node by hand")
+    change_package(case, machine, package, PAGE, "Upgrade a node by hand")
+
+
+def back_up_and_upgrade(case, machine, package):
+    machine.run(recipe(REFERENCE, "Back up before a migration"))
+    upgrade(case, machine, package)
 
 
 def create_key(office):
     """Leaves upgrade.key in /tmp, and returns the public key."""
-    office.run(recipe(PAGE, "Create a signing key"))
+    office.run(recipe(FLEET_PAGE, "Create a signing key"))
     return office.get("upgrade.pub")
 
 
@@ -93,7 +101,7 @@ def opt_in(node, public_key, report_timeout=20):
     node.run(f"""
         mkdir -p /etc/systemd/system/edgenode-run@edgenode.service.d && cd "$_"
         printf '[Service]\\nEnvironment=REPORT_TIMEOUT={report_timeout}\\n' >zz-timeout.conf && systemctl daemon-reload""")
-    node.run(recipe(PAGE, "Opt in on each node"))
+    node.run(recipe(FLEET_PAGE, "Opt in on each node"))
 
 
 def roll_out(office, package, tag, options="--to '*'", key="upgrade.key"):
@@ -111,3 +119,15 @@ def wait_for_upgrade(office, options=""):
 
 def installed_version(node):
     return node.run("dpkg-query --show --showformat '${Version} ${db:Status-Status}' edgenode").removesuffix(" installed")
+
+
+def asks_to_secure_clients(node):
+    findings = json.loads(node.run("edgenode doctor --json 2>/dev/null", check=False))
+    return any("secure-clients" in (finding.get("remedy") or "") for finding in findings)
+
+
+def assert_only_a_new_token_joins(case, client_node, old_token, new_token):
+    """Makes a client node leave its site, and join again after `secure-clients`. `old_token` is from 0.6.0."""
+    client_node.run("edgenode leave")
+    case.assertIn("create a new client token", client_node.run("! edgenode join -", old_token))
+    case.assertIn("the node is running", client_node.run("edgenode join -", new_token))
