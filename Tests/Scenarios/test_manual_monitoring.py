@@ -1,6 +1,7 @@
-"""Runs the examples of docs/monitoring.md."""
+"""Runs the examples of docs/monitoring.md, docs/offline.md and docs/fleet/monitoring.md."""
 
 import json
+import re
 from functools import partial
 
 from chapters import ChapterScenario
@@ -14,12 +15,8 @@ class Monitoring(ChapterScenario):
         for path in "manifests/1.27", f"manifests/{image.digest}", *(f"blobs/{digest}" for digest in image.blobs):
             machine.run(f"curl -fsS -o /dev/null -H 'Accept: */*' http://127.0.0.1:4890/v2/library/nginx/{path}")
 
-    def test_the_chapter(self):
+    def test_one_node(self):
         chapter = self.chapter("monitoring")
-        self.check_one_node(chapter)
-        self.check_a_site(chapter)
-
-    def check_one_node(self, chapter):
         machine = self.machine("cache")
         may_fail = partial(machine.run, check=False)
         self.configure(machine, "store", '[store]\ncapacity = "20 GiB"\n')
@@ -29,7 +26,7 @@ class Monitoring(ChapterScenario):
         wait_until(lambda: "1 can be pulled offline" in machine.run("edgenode status"), "the image is complete")
         for _ in range(3):
             self.pull(machine)
-        chapter.eventually(machine.run, "Monitor nodes and sites")
+        chapter.eventually(machine.run, "Monitor a node")
         chapter.run(machine.run, "Collect metrics and logs")
         chapter.eventually(machine.run, "Collect metrics and logs", 1)
 
@@ -50,9 +47,27 @@ class Monitoring(ChapterScenario):
             return machine.run(commands)
 
         chapter.eventually(pull_and_ask, "Find out why a pull failed")
-        machine.stop()
 
-    def check_a_site(self, chapter):
+    def test_the_offline_checks_of_a_cluster(self):
+        chapter, site = self.chapter("offline"), self.site()
+        first, second = self.machine("edge1", site), self.machine("edge2", site)
+        token = re.search(r"edgenode-join-v1:\S+", first.run("edgenode cluster init --start --zone oslo"))[0]
+        second.run("edgenode join - --start", token)
+        self.pull(first)
+        chapter.eventually(first.run, "Check the site")
+
+        def in_any_order(commands):
+            return first.run(commands).replace("edge2 (oslo), edge1 (oslo)", "edge1 (oslo), edge2 (oslo)")
+
+        first.run("curl -fsSI http://127.0.0.1:4890/v2/library/redis/manifests/7")
+        for index in 1, 2:
+            chapter.eventually(in_any_order, "Check the site", index)
+        chapter.run(partial(first.run, check=False), "Check a project")
+        chapter.run(first.run, "Make sure of images and modules")
+        chapter.eventually(first.run, "Make sure of images and modules", 1)
+
+    def test_a_site_from_the_head_office(self):
+        chapter = self.chapter("fleet/monitoring")
         office, site = self.machine("hq"), self.site()
         office.run("edgenode setup --name hq.corp.example")
         token = json.loads(office.run("edgenode site add shop-oslo --json"))["token"]
@@ -60,15 +75,7 @@ class Monitoring(ChapterScenario):
         for machine in first, second:
             machine.run("edgenode join - --start", token)
         self.pull(first)
-        chapter.eventually(office.run, "Monitor nodes and sites", 1)
-        chapter.eventually(first.run, "Check what survives an outage")
-
-        def in_any_order(commands):
-            return first.run(commands).replace("oslo-1 (default), oslo-2 (default)", "oslo-2 (default), oslo-1 (default)")
-
-        first.run("curl -fsSI http://127.0.0.1:4890/v2/library/redis/manifests/7")
-        for index in 1, 2, 3:
-            chapter.eventually(in_any_order, "Check what survives an outage", index)
-        first.run("edgenode warm redis:7")
+        chapter.eventually(office.run, "Watch the sites")
+        wait_until(lambda: "1 also after losing any one node" in first.run("edgenode status"), "both nodes of the site have the image")
         for index in 0, 1:
             chapter.eventually(partial(office.run, check=False), "Diagnose a site from the head office", index)
