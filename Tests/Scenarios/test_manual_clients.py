@@ -1,4 +1,4 @@
-"""The examples of docs/clients.md: one machine runs the script of a single node, and then that of an enrolled site."""
+"""The examples of the client script: with a single node in docs/clients.md, and at an enrolled site in docs/fleet/client-nodes.md."""
 
 import re
 
@@ -6,7 +6,13 @@ from chapters import ChapterScenario
 from harness import wait_until
 from site_tutorial import PIN
 
-SETUP, SITE, UNDO = "Run the setup script", "At an enrolled site", "Update or undo the settings"
+SETUP, SITE, UNDO = "Run the setup script", "Machines without the package", "Update or undo the settings"
+
+
+def blocks_of_the_script(page):
+    """Returns the second half of docs/fleet/client-nodes.md. test_manual_client_nodes.py runs the first."""
+    keys = list(page.blocks)
+    return set(keys[keys.index((SITE, 0)) :])
 
 
 class Clients(ChapterScenario):
@@ -34,7 +40,8 @@ class Clients(ChapterScenario):
         cache.stop()
 
     def use_an_enrolled_site(self):
-        page, till = self.page, self.client
+        page, till = self.chapter("fleet/client-nodes"), self.client
+        page.unused &= blocks_of_the_script(page)
         office, node = self.machine("hq"), self.machine("oslo-1", self.shop)
         office.run("edgenode setup --name hq.corp.example")
         self.configure(node, "reports", '[fleet]\ninterval = "2s"\n')
@@ -49,5 +56,5 @@ class Clients(ChapterScenario):
         till.run("docker pull nginx:1.27")
         wait_until(lambda: re.search(r"\(nginx:1.27\) +1 ", office.run("edgenode rollout status till")), "the head office counts the pull")
         page.eventually(office.run, "What the head office sees")
-        till.run(page.blocks[UNDO, 0][0] + "systemctl restart docker")
+        till.run(self.page.blocks[UNDO, 0][0] + "systemctl restart docker")
         page.run(till.run, "Write only settings", 0, values)

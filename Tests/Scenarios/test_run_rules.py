@@ -231,7 +231,7 @@ class Recipe(RuleScenario):
             exec curl -fsS --noproxy '*' -o manifest "http://${reference%%/*}/v2/${path%@*}/manifests/${path#*@}"
             """).chmod(0o755)
         self.create()
-        for page, heading in ("docs/fleet/rollouts.md", "Install the runner"), ("docs/client-nodes.md", "Run releases on client nodes"):
+        for page, heading in ("docs/fleet/rollouts.md", "Install the runner"), ("docs/fleet/client-nodes.md", "Run releases on client nodes"):
             program = recipe(page, heading).split("<<'END'\n")[1].split("\nEND")[0]
             # This node has no certificate.
             program = "\n".join(line for line in program.splitlines() if "SSL_CERT_FILE" not in line)
