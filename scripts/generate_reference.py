@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from reference import commands, configuration, metrics, problems
+from reference.parts import Part
 
 
 def dump(program: str, argument: str, stdin: str = "") -> Any:
@@ -21,15 +22,19 @@ def dump(program: str, argument: str, stdin: str = "") -> Any:
     return json.loads(result.stdout)
 
 
-def generate(program: str, root: Path) -> dict[str, list[str]]:
-    """Returns the Markdown blocks of each page."""
+def generate(program: str, root: Path) -> dict[str, str]:
+    """Returns the text of each page, by its path in the checkout."""
     example = (root / "cluster.example.toml").read_text("utf-8")
     data = dump(program, "dump-reference", configuration.uncommented(example))
+    subjects = {
+        "commands": commands.pages(dump(program, "--experimental-dump-help")["command"], data["groups"]),
+        "configuration": configuration.pages(example, data["settings"]),
+        "metrics": metrics.pages(data["metrics"], root / "Sources"),
+        "problems": problems.pages(data["problems"]),
+    }
     return {
-        "commands": commands.page(dump(program, "--experimental-dump-help")["command"], data["groups"]),
-        "configuration": configuration.page(example, data["settings"]),
-        "metrics": metrics.page(data["metrics"], root / "Sources"),
-        "problems": problems.page(data["problems"]),
+        f"{part.value}/{subject}.md": part.with_relative_links("\n\n".join(filter(None, pages[part]))) + "\n"
+        for subject, pages in subjects.items() for part in Part
     }
 
 
@@ -41,10 +46,9 @@ def main() -> None:
     options = parser.parse_args()
     program = shutil.which(options.program) or sys.exit(f"{options.program} is not a program; run `make build`")
     stale = []
-    for name, blocks in generate(program, options.root).items():
-        page = f"docs/reference/{name}.md"
+    for page, new in generate(program, options.root).items():
         path = options.root / page
-        old, new = path.read_text("utf-8") if path.exists() else "", "\n\n".join(filter(None, blocks)) + "\n"
+        old = path.read_text("utf-8") if path.exists() else ""
         if old == new:
             continue
         if options.check:

@@ -1,4 +1,4 @@
-"""Nodes return to a head office that was restored from an old backup (docs/hosting/backup.md)."""
+"""Nodes return to a head office that was restored from an old backup (docs/fleet/backup.md)."""
 
 import base64
 import json

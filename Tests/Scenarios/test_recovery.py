@@ -1,4 +1,4 @@
-"""A head office accepts what sites return only during a recovery, and an operator decides on it (docs/hosting/backup.md)."""
+"""A head office accepts what sites return only during a recovery, and an operator decides on it (docs/fleet/backup.md)."""
 
 import json
 import re

@@ -17,8 +17,11 @@ def generate(root, *options):
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
-def page(name):
-    return (ROOT / f"docs/reference/{name}.md").read_text()
+PARTS = ["docs/reference", "docs/hosting/reference", "docs/fleet/reference"]
+
+
+def page(name, parts=PARTS):
+    return "".join((ROOT / part / f"{name}.md").read_text() for part in parts)
 
 
 class Help(Scenario):
@@ -26,7 +29,11 @@ class Help(Scenario):
         text = edgenode("help").stdout
         for words in [], ["--help"], ["-h"]:
             self.assertEqual(edgenode(*words).stdout, text)
-        self.assertRegex(text, r"(?s)one machine.*head office.*Kubernetes.*\nSetup:.*edgenode help all")
+        self.assertRegex(text, r"(?s)one machine.*Several machines.*head office.*\nSetup:\n  clients .*\n  peers .*edgenode help all.*Kubernetes")
+        commands = re.findall(r"sudo edgenode [^#\n]*[^#\s]", text)
+        positions = [(ROOT / "README.md").read_text().index(command) for command in commands]
+        self.assertEqual(len(positions), 5)
+        self.assertEqual(positions, sorted(positions), "the commands are in the README's order")
         self.assertLessEqual(len(text.splitlines()), 40)
         self.assertLessEqual(max(map(len, text.splitlines())), 80)
         self.assertNotIn("data-folder", text)
@@ -43,7 +50,8 @@ class Reference(Scenario):
     def checkout(self):
         root = self.node().folder
         shutil.copy(ROOT / "cluster.example.toml", root)
-        shutil.copytree(ROOT / "docs/reference", root / "docs/reference")
+        for part in PARTS:
+            shutil.copytree(ROOT / part, root / part)
         (root / "Sources").mkdir()
         (root / "Sources/All.swift").write_bytes(b"".join(file.read_bytes() for file in ROOT.glob("Sources/**/*.swift")))
         return root
@@ -67,7 +75,19 @@ class Reference(Scenario):
         catalog = "".join(file.read_text() for file in ROOT.glob("Sources/*/*Problems/Catalog/*.swift"))
         documented = re.findall(r"(?m)^### (\w+)\n\n.+\n\n- Severity: (\w+)\n- Message: .+\n- Remedy: .+", page("problems"))
         self.assertCountEqual(documented, re.findall(r'ProblemCode\(\s*"(\w+)",\s*\.(\w+)', catalog))
-        self.assertEqual(page("problems").count("- Remedy at an enrolled site: "), catalog.count("siteRemedy:"))
+        site_remedies = re.findall(r"(?m)^- (Remedy at an enrolled site|\[`\w+`]\(.+?\)): .", page("problems", PARTS[2:]))
+        self.assertEqual(len(site_remedies), catalog.count("siteRemedy:"))
+
+    def test_each_entry_is_in_its_own_part_only(self):
+        entries = {
+            "commands": ["### edgenode peers\n", "### edgenode backup\n", "### edgenode rollout\n"],
+            "configuration": ["EDGENODE_STORE_CAPACITY`.", "EDGENODE_BUCKET_URL`.", "EDGENODE_ACCESS_SITE_SCOPE`."],
+            "metrics": ["| `edgenode_survival_names`", "| `edgenode_hosted_missing`", "| `edgenode_rollout_sites`"],
+            "problems": ["### zone_too_small\n", "### hosted_content_missing\n", "### site_join_failed\n"],
+        }
+        for name, texts in entries.items():
+            for part, text in zip(PARTS, texts):
+                self.assertEqual([other for other in PARTS if text in page(name, [other])], [part], text)
 
     def test_undocumented_metric_key_or_table_is_reported(self):
         root = self.checkout()

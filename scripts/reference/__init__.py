@@ -1,1 +1,1 @@
-"""The generated pages of docs/reference."""
+"""The generated pages of the manual."""

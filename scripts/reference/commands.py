@@ -7,12 +7,17 @@ from collections.abc import Iterator
 from os.path import commonprefix
 from typing import Any
 
-from .markdown import code_block, link, prose, table, title
+from .markdown import code_block, link, prose, table
+from .parts import Part, part_of
 
 Info = dict[str, Any]
 Row = tuple[str, str]
 # An option is described only once if at least this many commands have it.
 SHARED_FROM = 4
+# The titles of the groups in `edgenode help all`.
+GROUPS = {Part.HOSTING: "Hosting", Part.FLEET: "Fleet"}
+# The subcommands that the fleet adds to `edgenode kubernetes`.
+FLEET_KUBERNETES = {"prepare-head-office", "sync-head-office", "join-secret"}
 
 
 def spellings(argument: Info) -> list[str]:
@@ -59,10 +64,10 @@ def row(name: str, argument: Info) -> Row:
     return ", ".join(f"`{word}`" for word in spellings(argument)), description(name, argument)
 
 
-def shared_options(root: Info) -> dict[Row, str]:
+def shared_options(commands: list[Info]) -> dict[Row, str]:
     """Returns the options that many commands have, each with the closest command above all of those."""
     users: dict[Row, list[list[str]]] = {}
-    pending = [(root, ["edgenode"])]
+    pending = [(command, ["edgenode", command["commandName"]]) for command in commands]
     while pending:
         command, path = pending.pop(0)
         pending += [(child, [*path, child["commandName"]]) for child in children(command)]
@@ -104,18 +109,9 @@ def section(command: Info, shared: dict[Row, str], parent: str = "edgenode") -> 
         yield from section(child, shared, name)
 
 
-def page(root: Info, groups: list[Info]) -> list[str]:
-    commands = {command["commandName"]: command for command in root["subcommands"] if command["shouldDisplay"]}
-    if ungrouped := commands.keys() - {name for group in groups for name in group["commands"]} - {"help"}:
-        sys.exit(f"add these commands to CommandIndex.groups: {', '.join(sorted(ungrouped))}")
-    shared = shared_options(root)
+def page(commands: dict[str, Info], groups: list[Info]) -> list[str]:
+    shared = shared_options([commands[name] for group in groups for name in group["commands"]])
     blocks = [
-        title("Commands", "the help texts of the commands"),
-        (
-            "`edgenode help` lists the common commands, `edgenode help all` lists all of them, and `edgenode help COMMAND` "
-            "describes one. Every command accepts `--help` (`-h`) and `--version`. `man edgenode` lists the exit statuses."
-        ),
-        prose(root["discussion"]),
         table(["task", "commands"], (
             [link(group["title"]), ", ".join(f"[{name}](#edgenode-{name})" for name in group["commands"])]
             for group in groups)),
@@ -126,4 +122,27 @@ def page(root: Info, groups: list[Info]) -> list[str]:
         blocks.append(f"## {group['title']}")
         for name in group["commands"]:
             blocks += section(commands[name], shared)
+    return blocks
+
+
+def pages(root: Info, groups: list[Info]) -> dict[Part, list[str]]:
+    commands = {command["commandName"]: command for command in root["subcommands"] if command["shouldDisplay"]}
+    if ungrouped := commands.keys() - {name for group in groups for name in group["commands"]} - {"help"}:
+        sys.exit(f"add these commands to CommandIndex.groups: {', '.join(sorted(ungrouped))}")
+    blocks = {part: part.opening("commands", "the help texts of the commands") for part in Part}
+    blocks[Part.CACHE] += [
+        (
+            "`edgenode help` lists the common commands, `edgenode help all` lists all of them, and `edgenode help COMMAND` "
+            "describes one. Every command accepts `--help` (`-h`) and `--version`. `man edgenode` lists the exit statuses."
+        ),
+        prose(root["discussion"]),
+    ]
+    subcommands = children(commands["kubernetes"])
+    added = [child for child in subcommands if child["commandName"] in FLEET_KUBERNETES]
+    commands["kubernetes"]["subcommands"] = [child for child in subcommands if child not in added]
+    for part in Part:
+        blocks[part] += page(commands, [group for group in groups if part_of(group["title"], GROUPS) is part])
+    blocks[Part.FLEET].append("## Kubernetes")
+    for child in added:
+        blocks[Part.FLEET] += section(child, {}, "edgenode kubernetes")
     return blocks

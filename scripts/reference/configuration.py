@@ -1,7 +1,8 @@
 """The configuration reference. The parser supplies the names, and cluster.example.toml the descriptions and defaults.
 
 In that file, a comment describes the table or the run of keys that follows it directly. A comment that is followed by
-an empty line describes the current table. Only the first occurrence of a key counts.
+an empty line describes the current table. Only the first occurrence of a key counts. A line that begins with
+"## " is a heading for the file's readers.
 """
 
 import re
@@ -9,14 +10,20 @@ import sys
 from dataclasses import dataclass, field
 from typing import Any
 
-from .markdown import prose, table, title
+from .markdown import prose, table
+from .parts import Part, part_of
 
 # By the parser's `SettingScope`: the nodes on which a key applies if the head office distributes it.
 SCOPES = {
-    "everyNode": "yes",
-    "withoutOwnSources": "to nodes without private sources",
-    "unrestricted": "only with `fleet.unrestricted_settings`",
-    "local": "no",
+    "everyNode": "Every node",
+    "withoutOwnSources": "Nodes without private sources",
+    "unrestricted": "Only nodes with `fleet.unrestricted_settings`",
+    "local": "No node",
+}
+# The keys and tables of the higher parts. `fleet.platforms` also selects the platforms of [keep].
+PARTS = {
+    Part.HOSTING: r"(bucket|webhook|import|go\.hosted|registry\.hosted)(\..+)?|registry\.(hosts|upstream\.push)",
+    Part.FLEET: r"fleet(\.(?!platforms).+)?|access\.site_\w+",
 }
 
 
@@ -56,6 +63,8 @@ def parse(body: str) -> dict[str, Section]:
     sections: dict[str, Section] = {}
     current, comment, entry = "", "", None
     for line in body.splitlines():
+        if line.startswith("## "):
+            continue
         if line.startswith("# ") or line == "#":
             comment = f"{comment} {line[2:]}".strip()
             continue
@@ -88,38 +97,61 @@ def former_names(settings: list[dict[str, Any]]) -> str:
     return table(["old name", "current name"], rows)
 
 
-def page(example: str, settings: list[dict[str, Any]]) -> list[str]:
+def tables(sections: dict[str, Section], variables: dict[str, list[str]], part: Part) -> list[str]:
+    """Describes the keys of one part. A table's introduction is in the part that the table belongs to."""
+    links, blocks = [], []
+    for table_name, section in sections.items():
+        is_own = part_of(table_name, PARTS) is part
+        items = []
+        for entry in section.entries:
+            lines = [
+                f"**`{name.rpartition('.')[2]}`**. {default}" + (f" Variable: `{variables[name][0]}`." if variables[name] else "")
+                for name, default in entry.defaults.items() if part_of(name, PARTS) is part
+            ]
+            if lines:
+                items.append("- " + "\\\n  ".join([*lines, prose(entry.description)]))
+        if is_own or items:
+            links.append(f"[{table_name}](#{table_name.replace('.', '')})")
+            blocks += [f"## `{section.header}`", *(map(prose, section.introduction) if is_own else []), *items]
+    return [f"Tables: {', '.join(links)}.", *blocks]
+
+
+def distribution(sections: dict[str, Section], scopes: dict[str, str]) -> list[str]:
+    """Lists all keys by the nodes on which they apply if the head office sets them."""
+    blocks = [
+        "## Distributed keys",
+        "A head office can [set keys for its sites](/docs/fleet/sites.md#which-keys-apply). Each key then applies on these nodes:",
+    ]
+    for scope, heading in SCOPES.items():
+        rows = []
+        for section in sections.values():
+            names = [name for entry in section.entries for name in entry.defaults]
+            if keys := [f"`{name.rpartition('.')[2]}`" for name in names if scopes[name] == scope]:
+                rows.append([f"`{section.header}`", ", ".join(keys)])
+        blocks += [f"### {heading}", table(["table", "keys"], rows)]
+    return blocks
+
+
+def pages(example: str, settings: list[dict[str, Any]]) -> dict[Part, list[str]]:
     preamble, body = example.split("\n\n", 1)
     sections = parse(body)
     variables = {setting["name"]: setting["variables"] for setting in settings}
-    scopes = {setting["name"]: SCOPES[setting["scope"]] for setting in settings}
     keys = {name for section in sections.values() for entry in section.entries for name in entry.defaults}
     if missing := variables.keys() - keys - sections.keys():
         sys.exit(f"add these keys and tables to cluster.example.toml: {', '.join(sorted(missing))}")
-    blocks = [
-        title("Configuration", "cluster.example.toml and the parser"),
+    blocks = {part: part.opening("configuration", "cluster.example.toml and the parser") for part in Part}
+    blocks[Part.CACHE] += [
         (
-            "This page describes every key. [cluster.example.toml](../../cluster.example.toml) has the same keys as a file to "
-            "copy, and [the manual](../install.md#configuration-files) explains drop-in files and reloading. "
-            '"Distributed" says whether a head office can [set the key for its sites](../sites.md#which-keys-apply).'
+            "This page describes every key of the cache. [cluster.example.toml](/cluster.example.toml) has the same keys as a file to "
+            "copy, and [the manual](/docs/install.md#configuration-files) explains drop-in files and reloading."
         ),
         # The first four paragraphs are about the example file itself.
         prose(re.sub(r"(?m)^# ?", "", preamble).split("\n\n", 4)[4]),
-        "Tables: " + ", ".join(f"[{name}](#{name.replace('.', '')})" for name in sections) + ".",
     ]
-    for section in sections.values():
-        blocks += [f"## `{section.header}`", *map(prose, section.introduction)]
-        for entry in section.entries:
-            lines = [
-                f"**`{name.rpartition('.')[2]}`**. {default}"
-                + (f" Variable: `{variables[name][0]}`." if variables[name] else "")
-                + f" Distributed: {scopes[name]}."
-                for name, default in entry.defaults.items()
-            ]
-            blocks.append("- " + "\\\n  ".join([*lines, prose(entry.description)]))
-    return [
-        *blocks,
-        "## Old key names",
-        "These names are still accepted, without a warning. Setting both an old name and its current name is an error.",
-        former_names(settings),
-    ]
+    for part in Part:
+        blocks[part] += tables(sections, variables, part)
+        if names := former_names([setting for setting in settings if part_of(setting["name"], PARTS) is part]):
+            note = "These names are still accepted, without a warning. Setting both an old name and its current name is an error."
+            blocks[part] += ["## Old key names", note, names]
+    blocks[Part.FLEET] += distribution(sections, {setting["name"]: setting["scope"] for setting in settings})
+    return blocks

@@ -1,6 +1,5 @@
 """Converts the plain text of help messages and comments to Markdown."""
 
-import posixpath
 import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
@@ -17,13 +16,13 @@ def title(text: str, source: str) -> str:
 
 
 def prose(text: str) -> str:
-    """Formats code as code, and paths of the manual as links."""
+    """Formats code as code, and paths of the manual as links from the root of the checkout."""
 
     def convert(match: re.Match[str]) -> str:
         word = match[0]
         if re.fullmatch(r"docs/\S+\.md(#\S+)?", word):
             heading = (CHECKOUT / word.partition("#")[0]).read_text().partition("\n")[0].removeprefix("# ")
-            return f"[{heading}]({posixpath.relpath(word, 'docs/reference')})"
+            return f"[{heading}](/{word})"
         return f"`{word}`" if CODE.search(word) and not word.startswith("`") else word
 
     return TOKEN.sub(convert, text)

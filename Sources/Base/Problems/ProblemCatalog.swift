@@ -16,7 +16,8 @@ package enum ProblemCatalog {
     }
 
     package static let ofCache: [Section] = [
-        node, machine, access, kubernetes, keep, localClients, clientNodes, hostedHealth,
+        node, machine, access, cluster, kubernetes, keep, localClients, clientNodes, hostedHealth,
+        enrolledSite,
     ]
 
     private static let added = Mutex<[Section]>([])

@@ -7,19 +7,8 @@ import Support
 struct JoinCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join",
-        abstract: "Join a site or a cluster with a token.",
+        abstract: "Join a cluster or a site with a token.",
         discussion: """
-            With a client token, the machine becomes a client node: the command starts the service, makes docker, \
-            containerd, podman and go use it, and checks them. If a client cannot be configured, it prints the reason \
-            and exits with status 73. --dry-run lists every change. `edgenode site token SITE --client` or \
-            `edgenode cluster invite --client` prints the token, and `edgenode leave` undoes the command.
-
-            With a token from `edgenode site add`, the node enrolls at the head office and gets its settings from \
-            there. The command starts the service and prints the command for the site's clients. A node that is \
-            already in the token's site keeps its key and is not restarted.
-
-            With a token from `edgenode setup --add-node`, the machine becomes a further head office node.
-
             With a token from `edgenode cluster init` or `cluster invite`, no member has to be online. With --start, \
             the node listens on the network, the service starts, and the command reports the members that it has met \
             and prints the commands for the clients. It can be repeated. The token decides whether private content is \
@@ -27,14 +16,25 @@ struct JoinCommand: AsyncParsableCommand {
             node after joining. With --replace, a member of another cluster moves to the token's cluster, as \
             `edgenode cluster init --replace` describes.
 
+            With a client token, the machine becomes a client node: the command starts the service, makes docker, \
+            containerd, podman and go use it, and checks them. If a client cannot be configured, it prints the reason \
+            and exits with status 73. --dry-run lists every change. `edgenode cluster invite --client` or \
+            `edgenode site token SITE --client` prints the token, and `edgenode leave` undoes the command.
+
+            With a token from `edgenode site add`, the node enrolls at the head office and gets its settings from \
+            there. The command starts the service and prints the command for the site's clients. A node that is \
+            already in the token's site keeps its key and is not restarted.
+
+            With a token from `edgenode setup --add-node`, the machine becomes a further head office node.
+
             Use - to read the token from standard input, which keeps it out of the process list and of sudo's log. \
             The token may be quoted or wrapped over lines.
 
             EXAMPLES
+              echo edgenode-join-v1:... | sudo edgenode join - --start
               echo edgenode-client-... | sudo edgenode join -
               echo edgenode-site-... | sudo edgenode join -
               sudo edgenode join - --proxy http://proxy.corp.example:3128 --json < token
-              echo edgenode-join-v1:... | sudo edgenode join - --start --seed 10.0.0.2
             """)
 
     @Argument(help: ArgumentHelp("The token, or - for standard input.", valueName: "token"))

@@ -4,7 +4,7 @@ extension ProblemCatalog {
         codes: [
             .diskFull, .diskLow, .diskInodesLow, .diskReadOnly, .dataDirectoryUnwritable,
             .dataDirectoryExposed, .nodeKeyUnusable, .tlsKeyExposed, .gitMissing, .clockSetBack,
-            .configurationRejected, .memberRejected, .memberAlone, .neighborsUnreachable,
+            .configurationRejected, .memberRejected, .memberAlone,
         ])
 }
 
@@ -109,15 +109,4 @@ extension ProblemCode {
             to test the addresses
             """,
         isPublic: true)
-
-    package static let neighborsUnreachable = ProblemCode(
-        "neighbors_unreachable", .warning,
-        summary: "a node cannot reach other nodes of its site",
-        text: "this node cannot reach {names}, so they share no content and no rollback",
-        remedy:
-            "start those nodes; if they are running, allow UDP and TCP between them, and run edgenode doctor",
-        siteRemedy: """
-            start those nodes; if they are running, allow UDP and TCP between them; edgenode site doctor \
-            {site:shell} at the head office tests both
-            """)
 }

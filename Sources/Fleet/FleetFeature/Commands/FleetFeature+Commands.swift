@@ -3,12 +3,11 @@ import NodeRuntime
 
 extension FleetFeature {
     package static let commands = [
-        CommandEntry(SetupCommand.self, .setup, 20, "Set up a head office: a registry with TLS and tokens"),
-        CommandEntry(SiteCommand.self, .sites, 20, "Add, replace and remove sites"),
-        CommandEntry(
-            RolloutCommand.self, .sites, 40, "Send a release to sites, and wait until it has arrived"),
-        CommandEntry(FleetCommand.self, .sites, 50, "Show the state of every site"),
-        CommandEntry(PackageCommand.self, .sites, 80),
+        CommandEntry(SetupCommand.self, .fleet, "Set up a head office: a registry with TLS and tokens"),
+        CommandEntry(SiteCommand.self, .fleet, "Add, replace and remove sites"),
+        CommandEntry(RolloutCommand.self, .fleet, "Send a release to sites, and wait until it has arrived"),
+        CommandEntry(FleetCommand.self, .fleet, "Show the state of every site"),
+        CommandEntry(PackageCommand.self, .fleet),
     ]
 
     package static let kubernetesCommands: [any ParsableCommand.Type] = [

@@ -4,7 +4,7 @@ import FleetModel
 import NodeCommands
 import Support
 
-/// The commands for a head office that has lost changes (docs/hosting/backup.md).
+/// The commands for a head office that has lost changes (docs/fleet/backup.md).
 extension FleetCommand {
     struct Recover: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

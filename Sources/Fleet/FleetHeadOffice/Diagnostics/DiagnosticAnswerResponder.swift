@@ -5,7 +5,7 @@ import Gossip
 import HTTPFront
 import Support
 
-/// Takes the answers of sites to diagnostic requests (docs/reference/http.md).
+/// Takes the answers of sites to diagnostic requests (docs/fleet/reference/http.md).
 package struct DiagnosticAnswerResponder: Responder {
     private let fleet: FleetService
 

@@ -5,7 +5,7 @@ import NodeTrust
 import Problems
 import Support
 
-/// Issues receipts, and merges those that nodes return (docs/hosting/backup.md).
+/// Issues receipts, and merges those that nodes return (docs/fleet/backup.md).
 extension EnrollmentService {
     /// The first start after a recent restore, in seconds since 1970.
     var restoreTime: Int64? {

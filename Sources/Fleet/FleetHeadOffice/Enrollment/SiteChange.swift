@@ -4,7 +4,7 @@ import NodeTrust
 import Support
 import Upstream
 
-/// The body of `POST /api/v1/sites`: an operator's change to the inventory (docs/reference/http.md).
+/// The body of `POST /api/v1/sites`: an operator's change to the inventory (docs/fleet/reference/http.md).
 package struct SiteChange: Codable, Sendable {
     package enum Action: String, Codable, Sendable {
         case add, imaging, set, token, replace, remove, adopt, revoke

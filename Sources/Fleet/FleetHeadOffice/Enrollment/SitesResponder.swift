@@ -7,7 +7,7 @@ import PullThrough
 import Support
 import Upstream
 
-/// Serves enrollment and profiles to sites (docs/reference/http.md).
+/// Serves enrollment and profiles to sites (docs/fleet/reference/http.md).
 package struct SitesResponder: Responder {
     private let service: EnrollmentService
     private let access: AccessRules

@@ -7,7 +7,7 @@ import Logging
 import Problems
 import Support
 
-/// After a restore, enrolled sites return what the head office has lost, and an operator decides on it (docs/hosting/backup.md).
+/// After a restore, enrolled sites return what the head office has lost, and an operator decides on it (docs/fleet/backup.md).
 extension FleetService {
     private var store: InventoryStore { office.value.inventory }
 

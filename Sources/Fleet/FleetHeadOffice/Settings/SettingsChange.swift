@@ -5,7 +5,7 @@ import NodeTrust
 import Support
 
 /// The body of `POST /api/v1/sites/settings`: an operator's change to the settings of one scope
-/// (docs/reference/http.md).
+/// (docs/fleet/reference/http.md).
 package struct SettingsChange: Codable, Sendable {
     /// The most bytes of a file, which leaves room for escapes in the 64 KiB of a request.
     package static let fileByteLimit = 48 << 10

@@ -1,6 +1,6 @@
 import NodeTrust
 
-/// Builds and merges receipts (docs/hosting/backup.md).
+/// Builds and merges receipts (docs/fleet/backup.md).
 extension InventoryIndex {
     /// The field of a member that a receipt has restored.
     private static let returnedField = "restore.returned"

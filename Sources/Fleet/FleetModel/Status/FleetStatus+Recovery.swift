@@ -3,7 +3,7 @@ import Problems
 import Support
 
 extension FleetStatus {
-    /// The state of a head office node's recovery after a restore or a reverted snapshot (docs/hosting/backup.md).
+    /// The state of a head office node's recovery after a restore or a reverted snapshot (docs/fleet/backup.md).
     package struct Recovery: Codable, Sendable, Equatable {
         package struct Change: Codable, Sendable, Equatable {
             package enum Kind: String, Codable, Sendable { case removal, rollout, setting }

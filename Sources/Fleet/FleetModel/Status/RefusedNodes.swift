@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// The nodes that report with a site login that the inventory does not know (docs/hosting/backup.md).
+/// The nodes that report with a site login that the inventory does not know (docs/fleet/backup.md).
 ///
 /// Without a receipt, nothing tells such a node from a stranger. The list is therefore bounded, and only a node that
 /// appears soon after a restore is awaited, which means that rollouts count it. Times are milliseconds since 1970 and

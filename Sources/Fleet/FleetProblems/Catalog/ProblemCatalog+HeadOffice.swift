@@ -240,7 +240,7 @@ extension ProblemCode {
         text: "recovery is closed, so the changes that these nodes have returned are refused: {nodes}",
         remedy: """
             if this head office has lost changes, as after a reverted snapshot, run edgenode fleet \
-            recover; otherwise a copy of its backup is in use (docs/hosting/backup.md)
+            recover; otherwise a copy of its backup is in use (docs/fleet/backup.md)
             """)
 
     package static let rolloutRecovered = ProblemCode(

@@ -2,7 +2,7 @@ import Support
 import Synchronization
 
 /// The sites' nodes that have not reported their images since this node was restored. They may run images that had no
-/// protection at the time of the backup, so retention waits for them (docs/hosting/backup.md).
+/// protection at the time of the backup, so retention waits for them (docs/fleet/backup.md).
 package final class UnreportedSites: Sendable {
     private let file: StateFile
     private let lock = AsyncMutex()

@@ -2,14 +2,14 @@ import NodeRuntime
 
 extension HostingFeature {
     package static let commands = [
-        CommandEntry(UndeleteCommand.self, .content, 50),
-        CommandEntry(PublishCommand.self, .content, 80),
-        CommandEntry(ExportCommand.self, .content, 90),
-        CommandEntry(ImportCommand.self, .content, 100),
-        CommandEntry(InventoryCommand.self, .content, 110),
-        CommandEntry(BackupCommand.self, .storage, 10),
-        CommandEntry(RestoreCommand.self, .storage, 20),
-        CommandEntry(RetentionCommand.self, .storage, 50),
-        CommandEntry(BucketCommand.self, .storage, 60),
+        CommandEntry(PublishCommand.self, .hosting),
+        CommandEntry(UndeleteCommand.self, .hosting),
+        CommandEntry(RetentionCommand.self, .hosting),
+        CommandEntry(BucketCommand.self, .hosting),
+        CommandEntry(BackupCommand.self, .hosting),
+        CommandEntry(RestoreCommand.self, .hosting),
+        CommandEntry(ExportCommand.self, .hosting),
+        CommandEntry(ImportCommand.self, .hosting),
+        CommandEntry(InventoryCommand.self, .hosting),
     ]
 }

@@ -6,7 +6,7 @@ extension Admission {
         let cause =
             label.hasPrefix("network:")
             ? "a network, and the client's address is unknown; the proxy must send it in X-Forwarded-For"
-            : "a group, and the provider has not reported your groups; run edgenode login, or ask the operator to see Missing groups in docs/access.md"
+            : "a group, and the provider has not reported your groups; run edgenode login, or ask the operator to see Missing groups in docs/reference/single-sign-on.md"
         let reason = "a rule restricts \(resource) for \(cause)"
         return user == nil ? .unauthorized(reason: reason) : .forbidden(reason: reason)
     }
