@@ -280,6 +280,23 @@ class Delivery(FullStores, RolloutScenario):
         self.hq.command("fleet", "forget", "shop-a")
         self.assertEqual([site["name"] for site in fleet(self.hq)["sites"]], ["region"])
 
+    def test_a_revision_that_is_replaced_before_its_window_is_not_in_use(self):
+        skipped, final = Image("skipped"), Image("final")
+        self.office(skipped)
+        region = self.shop("region")
+        shop = self.shop("shop-a", parent=region)
+        wait_until(lambda: site_of(self.hq, "shop-a"), "the site has reported")
+        self.create("--window", hours(3, 4))
+        self.reaches("shop-a", "waiting", "for the window")
+        self.source.add("app", "v1", final)
+        self.create("--window", hours(-1, 1))
+        self.reaches("shop-a", "complete")
+        for name, node in ("shop", shop), ("region", region):
+            with self.subTest(name):
+                contents = json.loads(node.command("ls", "--site", "--json").stdout)["contents"]
+                lacking = {item["name"]: item["in_use"] for item in contents if item["state"] != "available"}
+                self.assertEqual(lacking, {f"{APP}@{skipped.digest}": False})
+
 
 class Revisions(FullStores, RolloutScenario):
     def release(self, image, *words, **options):

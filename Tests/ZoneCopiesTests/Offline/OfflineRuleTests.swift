@@ -32,12 +32,13 @@ private struct Site {
 
     mutating func manifest(
         _ name: String, layers: [String] = [], entries: [Holding.Manifest.Entry] = [],
-        wasTagged: Bool = false,
+        configuration: String? = nil, wasTagged: Bool = false,
         at nodes: [Int]
     ) {
         var manifest = Holding.Manifest(repository: "r.test/app", digest: Self.digest(name), use: use)
         manifest.layers = layers.map(Self.digest)
         manifest.entries = entries
+        manifest.configuration = configuration.map(Self.digest)
         manifest.wasTagged = wasTagged
         add(.manifest(manifest), at: nodes)
     }
@@ -176,6 +177,20 @@ private struct Site {
         site.tag("new", time: Site.now, at: [0])
         let inUse = site.rule.verdicts(at: Site.now).filter(\.item.isInUse).map(\.item.name)
         #expect(inUse == ["r.test/app@\(Site.digest("pulled by digest"))"])
+    }
+
+    @Test(arguments: [("shared", false), ("{}", false), ("own", true), ("configuration", true)])
+    func anImageWithoutATagIsInUseOnceItsDownloadHasBegun(blob: String, isInUse: Bool) {
+        var site = Site()
+        let configuration = blob == "{}" ? blob : "configuration"
+        site.manifest("image", layers: ["own", "missing", "shared"], configuration: configuration, at: [0])
+        site.manifest("other", layers: ["shared"], at: [0])
+        site.blobs(blob, at: [0])
+        let image = ContentUnit.digest(repository: "r.test/app", Site.digest("image"))
+        #expect(!site.item(image).state.isPullable)
+        #expect(site.item(image).isInUse == isInUse)
+        site.tag("image", at: [0])
+        #expect(site.item().isInUse)
     }
 
     @Test(arguments: [

@@ -14,6 +14,8 @@ extension OfflineRule {
     private static let attestationLimit = 4
     /// Bounds the missing parts that a platform inherits from its index and its attestation.
     private static let missingLimit = 16
+    /// The configuration that OCI artifacts share.
+    private static let emptyConfiguration = Digest(of: Array("{}".utf8))
 
     /// A node serves its own answer if that can be pulled for any platform, and otherwise the tag's previous image. The nodes with an
     /// older answer or none take any that they trust and can pull.
@@ -65,6 +67,7 @@ extension OfflineRule {
         let all = variants(of: .init(digest), in: repository, depth: 0, budget: &budget)
         var result = finding(among: all, of: digest, for: platforms)
         result.hasRunnablePlatform = all.contains(where: \.finding.hasRunnablePlatform)
+        result.hasOwnBlob = all.contains(where: \.finding.hasOwnBlob)
         return result
     }
 
@@ -175,6 +178,9 @@ extension OfflineRule {
                 $0 == manifest.layers.last || contents.layerUsers[PartKey(publicBlob: $0)] == 1
             }
         finding.hasRunnablePlatform = finding.redundancy.isPresent
+        let hasOwnConfiguration = hasConfiguration && manifest.configuration != Self.emptyConfiguration
+        let hasOwnLayer = layers.contains { contents.layerUsers[PartKey(publicBlob: $0)] == 1 }
+        finding.hasOwnBlob = hasOwnConfiguration || hasOwnLayer
         let count = manifest.layers.count
         if layers.count < count {
             finding.reason = "lacks \(count - layers.count) of \(pluralize(count, "layer"))"

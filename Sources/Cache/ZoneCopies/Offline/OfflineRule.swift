@@ -35,6 +35,8 @@ package struct OfflineRule: Sendable {
         var isBegun = false
         /// Whether some platform has all of its parts, apart from its attestation.
         var hasRunnablePlatform = false
+        /// Whether the site has a configuration or layer that only a download of this image can have brought.
+        var hasOwnBlob = false
         var missing: [PartKey] = []
         var platforms: [String] = []
         /// The platforms that `warm` must fetch.
@@ -86,7 +88,9 @@ package struct OfflineRule: Sendable {
             case .goMod(let name): finding(ofModule: name, needsZip: false)
             }
         var item = item(unit, finding)
-        let use = contents.use(of: unit)
+        var use = contents.use(of: unit)
+        // Manifests are fetched by digest to plan a download, also through parents, and the download may never follow.
+        if case .digest = unit, !finding.redundancy.isPresent, !finding.hasOwnBlob { use.time = nil }
         item.isPrivate = use.isPrivate
         item.lastUsed = use.time.map { Date(timeIntervalSince1970: Double(min($0, now)) / 1000) }
         item.isInUse = use.time.map { now - $0 <= Int64(NodeStatus.Offline.daysInUse) * 86_400_000 } ?? false
