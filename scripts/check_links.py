@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the links between Markdown pages, the pages and headings that other files cite, and the manual's index."""
+"""Checks the links between Markdown pages, the pages and headings that other files cite, and the manual's index and parts."""
 
 import re
 import sys
@@ -15,6 +15,11 @@ CITATION = re.compile(r'(?<![\w/])((?:docs|Sources|Tests)/[\w/-]+\.md)(?:#([\w-]
 COMMENT_BREAK = re.compile(r"\s*\n\s*(?:///?|#)?\s*")
 CITING_FILES = ["Sources/**/*", "Tests/*Tests/**/*.swift", "Tests/Scenarios/*.py", "packaging/**/*", "scripts/**/*", "*.toml"]
 CITING_FILES += ["Tests/Scenarios/*/*.py", "examples/ansible/*", "examples/cloud-init/*"]
+# The parts of the manual, lowest first. A page links only to its own part and to lower ones.
+PARTS = ["cache", "hosting", "fleet"]
+FLEET_TUTORIAL = "tutorials/head-office-and-sites.md"
+# These pages describe the whole product, and belong to no part.
+GENERAL_PAGES = {"README.md", "architecture.md", "benchmarks.md", "releases.md", "reference/alternatives.md", "reference/tested-software.md"}
 
 
 def prose(page: Path) -> str:
@@ -44,6 +49,21 @@ def links(page: Path) -> Iterator[tuple[str, Path, str]]:
             yield link, (page.parent / path).resolve() if path else page, fragment
 
 
+def part(page: Path, docs: Path) -> str | None:
+    """Returns the part of the manual that has the page, if any."""
+    if not page.is_relative_to(docs) or (name := page.relative_to(docs).as_posix()) in GENERAL_PAGES:
+        return None
+    directory = name.partition("/")[0]
+    return "fleet" if name == FLEET_TUTORIAL else directory if directory in PARTS else "cache"
+
+
+def upward_links(page: Path, docs: Path) -> Iterator[str]:
+    """Yields the links that would send the reader of one part to a higher one."""
+    if own := part(page, docs):
+        higher = PARTS[PARTS.index(own) + 1 :]
+        yield from (link for link, target, _ in links(page) if part(target, docs) in higher)
+
+
 def problems(root: Path) -> Iterator[str]:
     manual, index = sorted(root.glob("docs/**/*.md")), root / "docs/README.md"
     for page in [*root.glob("*.md"), *root.glob("packaging/**/*.md"), *root.glob("Sources/**/*.md"), *root.glob("Tests/*.md"), *manual]:
@@ -54,6 +74,9 @@ def problems(root: Path) -> Iterator[str]:
         for link, target, _ in links(page):
             if target.is_relative_to(root / "Sources") and page != root / "docs/architecture.md":
                 yield f"{page.relative_to(root)}: links to {link}; move what users need to docs/reference"
+    for page in manual:
+        for link in upward_links(page, root / "docs"):
+            yield f"{page.relative_to(root)}: links to {link} in a higher part; move the passage there"
     listed = {index, *(target for _, target, _ in links(index))}
     yield from (f"{page.relative_to(root)}: not listed in docs/README.md" for page in manual if page not in listed)
     if designs := [page for page in root.glob("Sources/*/*.md") if page.name != "README.md"]:

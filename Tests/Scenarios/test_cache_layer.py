@@ -1,4 +1,4 @@
-"""The cache works without hosting and the fleet: scenarios of seed-list clusters pass with CacheNode, which links only that layer."""
+"""The cache works without hosting and the fleet: scenarios of clusters pass with CacheNode, which links only that layer."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""Rollbacks, settings and diagnostics while another program keeps the disk full (docs/reference/resources.md#the-reserve)."""
+"""Rollbacks, settings and diagnostics while another program keeps the disk full (docs/fleet/reference/nodes.md#the-reserve)."""
 
 import contextlib
 import json

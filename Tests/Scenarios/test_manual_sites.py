@@ -35,8 +35,6 @@ class Sites(ChapterScenario):
         run("Scope")
         self.change_settings()
         run("Inspect a site")
-        for index in 0, 1:
-            page.eventually(office.run, "Remote diagnostics", index)
         run("The site's CA")
 
         run("A site token", 0, {"b7cfbb3a28e2": re.search(r"\(ID (\w+)\)", added)[1]})

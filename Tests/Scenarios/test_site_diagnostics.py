@@ -1,4 +1,4 @@
-"""`site doctor` and `site logs` (docs/fleet/sites.md#remote-diagnostics), and `doctor` asking the running node."""
+"""`site doctor` and `site logs` (docs/fleet/monitoring.md#diagnose-a-site-from-the-head-office), and `doctor` asking the running node."""
 
 import json
 import re

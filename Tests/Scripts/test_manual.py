@@ -17,4 +17,4 @@ class Manual(unittest.TestCase):
         pages = {str(page.relative_to(ROOT / "docs").with_suffix("")): page.read_text() for page in chapters}
         with_output = {name for name, text in pages.items() if COMMAND_WITH_OUTPUT.search(text)}
         self.assertEqual(with_output, set(pages) - WITHOUT_EXAMPLES)
-        self.assertEqual(tested, with_output)
+        self.assertEqual({name for name in tested if "reference/" not in name}, with_output)

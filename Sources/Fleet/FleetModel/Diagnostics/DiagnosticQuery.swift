@@ -1,6 +1,6 @@
 import Support
 
-/// What an operator asks the nodes of a site (docs/fleet/sites.md#remote-diagnostics).
+/// What an operator asks the nodes of a site (docs/fleet/monitoring.md#diagnose-a-site-from-the-head-office).
 package struct DiagnosticQuery: Codable, Sendable, Equatable {
     package enum Verb: String, Codable, Sendable { case doctor, logs, alarms }
 

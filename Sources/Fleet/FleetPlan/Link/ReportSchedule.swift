@@ -1,7 +1,7 @@
 import FleetModel
 import Problems
 
-/// Decides which changes a node reports to one uplink, and how soon (docs/reference/bandwidth.md, "What is reported when").
+/// Decides which changes a node reports to one uplink, and how soon (docs/fleet/reference/bandwidth.md, "What is reported when").
 ///
 /// A report during a long poll costs a new connection, so only the changes that an operator waits for interrupt one. The
 /// others are sent between two polls, which are short while something is changing.

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Keeps the real addresses of some registries in /etc/hosts (docs/reference/client-script.md#pull-without-dns). dockerd resolves a
+# Keeps the real addresses of some registries in /etc/hosts (docs/fleet/reference/client-nodes.md#pull-without-dns). dockerd resolves a
 # registry's name even if it pulls from a node, and would wait for a DNS server behind a dead link.
 . ./etc-hosts.sh
 
