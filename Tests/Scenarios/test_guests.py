@@ -1,4 +1,4 @@
-"""Devices without a login cannot steer a rollout (docs/clients.md)."""
+"""Devices without a login cannot steer a rollout (docs/fleet/client-nodes.md)."""
 
 import json
 import shutil

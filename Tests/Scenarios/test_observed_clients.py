@@ -1,4 +1,4 @@
-"""What a site observes of its clients (docs/clients.md)."""
+"""What a site observes of its clients (docs/fleet/client-nodes.md)."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""An enrolled node as dockerd's HTTPS proxy (docs/clients.md)."""
+"""An enrolled node as dockerd's HTTPS proxy (docs/fleet/client-nodes.md)."""
 
 import ctypes
 import http.client

@@ -1,4 +1,4 @@
-"""The setup script of an enrolled site (docs/clients.md)."""
+"""The setup script of an enrolled site (docs/fleet/client-nodes.md)."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""The relay and the refresh timer of a site's clients (docs/clients.md), with systemd and real clients."""
+"""The relay and the refresh timer of a site's clients (docs/fleet/client-nodes.md), with systemd and real clients."""
 
 import os
 import random

@@ -1,7 +1,7 @@
 import Support
 import Upstream
 
-// The relay through which the clients at an enrolled site reach its nodes (docs/clients.md).
+// The relay through which the clients at an enrolled site reach its nodes (docs/fleet/client-nodes.md).
 
 extension MirrorSettings {
     /// The relay's port for clients. `relay.sh` has the same URL.

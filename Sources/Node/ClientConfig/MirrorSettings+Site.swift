@@ -2,7 +2,7 @@ import NodeTrust
 import OCI
 import Support
 
-// The additional steps of the setup script at an enrolled site (docs/clients.md).
+// The additional steps of the setup script at an enrolled site (docs/fleet/client-nodes.md).
 
 extension MirrorSettings {
     var siteScriptFiles: [String] {

@@ -1,6 +1,6 @@
 import Problems
 
-/// Decides how the runners on a site's client nodes affect the site's progress with one rollout (docs/client-nodes.md).
+/// Decides how the runners on a site's client nodes affect the site's progress with one rollout (docs/fleet/client-nodes.md).
 ///
 /// A client node that is switched off holds up nothing, but its failure counts until it has another result.
 package struct ClientRunners: Sendable {

@@ -1,4 +1,4 @@
-/// The clients of a node, and what they have pulled (docs/clients.md). It does no I/O and reads no
+/// The clients of a node, and what they have pulled (docs/fleet/client-nodes.md). It does no I/O and reads no
 /// clock. Times are seconds since 1970.
 ///
 /// A caller that may pull none of the active releases is not recorded, and a record from before is not used.

@@ -16,7 +16,7 @@ import Synchronization
 import Upstream
 
 /// Requests an installed revision through the node's own listener, as a client would
-/// (docs/clients.md). Its result depends on the node's configuration and store, never on who has contacted the node.
+/// (docs/fleet/client-nodes.md). Its result depends on the node's configuration and store, never on who has contacted the node.
 package struct ReleaseCheck {
     /// The last result for a rollout.
     enum Outcome: Sendable {

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # The HTTPS proxy through which dockerd pulls from a site's nodes, and the CA that it trusts there
-# (docs/clients.md).
+# (docs/fleet/client-nodes.md).
 . ./files.sh
 
 proxy_file=/etc/docker/edgenode-proxy.env builder_cas=/etc/docker/edgenode-ca

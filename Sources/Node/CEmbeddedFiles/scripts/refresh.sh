@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Updates a client's settings from the data that a node of its site sends (docs/clients.md). The data is only
+# Updates a client's settings from the data that a node of its site sends (docs/fleet/client-nodes.md). The data is only
 # ever an argument or an input of a command. The generated function update_clients has the templates of the clients' files.
 # shellcheck disable=SC2154 # The generated part of the script sets $site_ca_file.
 . ./check.sh

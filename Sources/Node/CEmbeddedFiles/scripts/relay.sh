@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Installs and removes the relay and the refresh timer of a client at an enrolled site (docs/clients.md).
+# Installs and removes the relay and the refresh timer of a client at an enrolled site (docs/fleet/client-nodes.md).
 # shellcheck disable=SC2034 # The files that source this one use $relay_url and $relay_proxy.
 . ./files.sh
 . ./ask-node.sh

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Makes docker pull every registry's images from the nodes of an enrolled site (docs/clients.md).
+# Makes docker pull every registry's images from the nodes of an enrolled site (docs/fleet/client-nodes.md).
 . ./docker-proxy.sh
 . ./dockerd.sh
 . ./etc-hosts.sh
