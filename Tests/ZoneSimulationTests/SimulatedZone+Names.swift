@@ -139,7 +139,15 @@ extension SimulatedZone {
         guard served?.image != image else { return }
         // The lost node may have had the only evidence, or its answer may never have been copied for lack of any.
         let isExcused = [nodes, others + [node]].contains { isOrderUnknown(of: tag, among: $0) }
-        guard served != nil, isExcused else { throw .wrongVersion }
+        guard served != nil, isExcused else {
+            let answers = nodes.map { other in
+                let role = other === node ? "serving" : others.contains { $0 === other } ? "other" : "lost"
+                return "\n\(role): \(observation(tag, at: other).map { "\($0)" } ?? "no answer")"
+            }
+            let history = wasRolledBack(tag) ? "was rolled back" : "only moved forward"
+            details = "tag \(tag) \(history), and is not served as image \(image)\(answers.joined())"
+            throw .wrongVersion
+        }
         counts.unknownOrders += 1
     }
 

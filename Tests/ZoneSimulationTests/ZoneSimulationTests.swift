@@ -7,9 +7,12 @@ import Testing
     private static let seedCount: UInt64 =
         ProcessInfo.processInfo.environment["EDGENODE_SOAK"] == "1" ? 1500 : 90
 
+    /// `EDGENODE_SEED` adds one seed, to repeat a failure of the long form.
+    private static let addedSeed = ProcessInfo.processInfo.environment["EDGENODE_SEED"].flatMap { UInt64($0) }
+
     @Test func aZoneKeepsItsPromiseAndCopyingEnds() {
         var runs: [SimulatedZone.Counts] = []
-        for seed in 1...Self.seedCount {
+        for seed in [Self.addedSeed].compactMap(\.self) + (1...Self.seedCount) {
             let zone = SimulatedZone(seed: seed)
             do { try zone.run() } catch { Issue.record("seed \(seed): \(error); \(zone.details)") }
             runs.append(zone.counts)
