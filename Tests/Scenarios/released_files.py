@@ -13,7 +13,7 @@ from test_layer_deltas import HOSTED
 from upstreams import digest_of
 
 RELEASES = ROOT / "Tests/Data/releases"
-STORES = ("48882de", "f94722c8", "0.3.0", "0.4.0", "0.5.0", "0.6.0")
+STORES = ("48882de", "f94722c8", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0")
 
 
 class ReleasedFiles:

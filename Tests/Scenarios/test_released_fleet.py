@@ -1,11 +1,12 @@
-"""Upgrades a head office with its sites, and a seed-list cluster, as each release left them (Tests/Data/releases/README.md)."""
+"""Upgrades a head office with its sites, and a cluster, as each release left them (Tests/Data/releases/README.md)."""
 
 import json
 import shutil
 import tarfile
 from functools import partial
+from pathlib import Path
 
-from client_nodes import member_in_use
+from client_nodes import OPEN_TO_CLIENTS, member_in_use
 from cluster import alive_peers, trust
 from dates import at_date_of
 from harness import ROOT, Scenario, basic, wait_until
@@ -191,9 +192,17 @@ class From060(From050):
 
 
 @needs_root
-@at_date_of("0.6.0")
-class ClusterFrom060(Scenario):
-    fixture = ROOT / "Tests/Data/releases/0.6.0"
+@at_date_of("0.7.0-fleet")
+class From070(From060):
+    version = "0.7.0"
+
+
+class ReleasedCluster(Scenario):
+    fixture: Path
+
+    def setUp(self):
+        # The nodes have saved each other's addresses.
+        isolate(self)
 
     def member(self, name, number):
         """Returns a stopped node with the configuration that all machines share, and with its data if the fixture has any."""
@@ -207,9 +216,9 @@ class ClusterFrom060(Scenario):
                 archive.extractall(node.folder)
         return node
 
-    def test_the_members_keep_their_trust_and_a_new_one_joins(self):
-        isolate(self)
-        first, second, third = self.member("first", 1), self.member("second", 2), self.member("third", 4)
+    def assert_joins(self, third):
+        """Checks that the released members keep their trust, and share it and their content with a new one."""
+        first, second = self.member("first", 1), self.member("second", 2)
         for node in first, second:
             node.start()
         wait_until(lambda: alive_peers(first) == 1, "the members meet")
@@ -222,3 +231,61 @@ class ClusterFrom060(Scenario):
         path = "/v2/registry.sample.test/library/base/manifests/1"
         expected = self.expect(second.ask("GET", path), 200).body
         wait_until(lambda: third.ask("GET", path).body == expected, "the new member serves the tag")
+
+
+@needs_root
+@at_date_of("0.6.0")
+class ClusterFrom060(ReleasedCluster):
+    fixture = ROOT / "Tests/Data/releases/0.6.0"
+
+    def test_the_members_keep_their_trust_and_a_new_one_joins(self):
+        self.assert_joins(self.member("third", 4))
+
+
+@needs_root
+@at_date_of("0.7.0")
+class ClusterFrom070(ReleasedCluster):
+    fixture = ROOT / "Tests/Data/releases/0.7.0"
+
+    def client_node(self, name):
+        """Returns a stopped node that is not a member, with its data if the fixture has any."""
+        node = self.node()
+        node.write("cluster.toml", f'[node]\nname = "{name}"\n{FAST}')
+        node.environment["container"] = "other"
+        if (path := self.fixture / f"{name}.tar.gz").exists():
+            with tarfile.open(path) as archive:
+                archive.extractall(node.folder)
+        return node
+
+    def test_the_members_keep_their_trust_and_a_new_one_joins(self):
+        third = self.member("third", 4)
+        third.command("join", "-", stdin=(self.fixture / "join.token").read_text())
+        self.assert_joins(third)
+
+    def test_the_client_node_keeps_its_login_and_a_new_one_joins(self):
+        laptop = self.client_node("laptop")
+        laptop.start()
+        self.expect(laptop.ask("GET", "/v2/registry.sample.test/library/shell/manifests/1"), 200)
+
+        # `first` has signed the token, and stays off.
+        second = self.member("second", 2)
+        second.environment["EDGENODE_NODE_LISTEN"] = "127.0.0.1:4902,127.48.88.2:4890"
+        second.start()
+        new = self.client_node("laptop-2")
+        new.command("join", "-", "--no-configure", stdin=(self.fixture / "client.token").read_text())
+        new.start()
+        path = "/v2/registry.sample.test/library/tool/manifests/1"
+        expected = self.expect(second.ask("GET", path), 200).body
+        for node in laptop, new:
+            wait_until(lambda node=node: node.ask("GET", path).body == expected, "the client node pulls through second")
+
+    def test_the_client_node_withholds_its_earlier_import_until_it_leaves(self):
+        laptop, path = self.client_node("laptop"), "/v2/registry.sample.test/own/draft/manifests/1"
+        laptop.start()
+        self.assertNotEqual(laptop.ask("GET", path).status, 200)
+        laptop.stop()
+
+        laptop.command("leave", "--root", laptop.folder)
+        laptop.configure(OPEN_TO_CLIENTS + '[[registry.upstream]]\nname = "registry.sample.test"\nurl = "http://127.48.88.3:5000"\n')
+        laptop.start()
+        self.assertEqual(self.expect(laptop.ask("GET", path), 200).body, Image("draft").manifest)

@@ -58,8 +58,9 @@ class Sample(DatedTest):
 
 class Dates(unittest.TestCase):
     def test_each_set_of_fixtures_has_a_date(self):
-        names = {path.name for path in DATES.parent.iterdir() if path.is_dir()} - {"0.7.0"}
-        names |= {f"0.7.0/{path.name}" for path in DATES.with_name("0.7.0").iterdir()}
+        names = {path.name for path in DATES.parent.iterdir() if path.is_dir()}
+        # The directory of 0.7.0 also has sets of single formats, each with a README of its own.
+        names |= {f"0.7.0/{path.parent.name}" for path in DATES.with_name("0.7.0").glob("*/README.md")}
         self.assertEqual(set(fixture_dates()), names)
 
     def run_sample(self, days):

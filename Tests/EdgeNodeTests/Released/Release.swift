@@ -30,7 +30,10 @@ struct Release: Sendable, CustomTestStringConvertible {
     static let v060 = Release(
         name: "0.6.0", founderData: "first",
         founderKey: "edgenode-ed25519:zfPFKnmEy44Gh_knVnh4oUvCGdf-EMBS3hsHw32bsvA")
-    static let all = [v48882de, vf94722c8, v030, v040, v050, v060]
+    static let v070 = Release(
+        name: "0.7.0", founderData: "first",
+        founderKey: "edgenode-ed25519:OcawvAbjpelqKNoDUOo7fglFQMp7vfYwDp6nkrKNe5Y")
+    static let all = [v48882de, vf94722c8, v030, v040, v050, v060, v070]
 
     var folder: String { "\(PackagingTests.root)/Tests/Data/releases/\(name)" }
     var testDescription: String { name }

@@ -32,6 +32,8 @@ struct ReleasedStoreTests {
     ]
     private static let tillPin =
         "oci/site/team/app@sha256:d1cfa15c3ec04b799b4f816bb981b24ecb3327397395a798e1b0efcae6e4b659"
+    private static let appPin =
+        "oci/site/team/app@sha256:287d41c212215571b3ed0d587dec695093963a39e5a3879b8cfb71a033e46784"
     private static let withoutCatalog = [
         Store(release: .v48882de, name: "closed", pins: pins),
         Store(release: .v48882de, name: "killed", pins: pins.union(["go/example.com/late@*"])),
@@ -57,6 +59,8 @@ struct ReleasedStoreTests {
             Store(release: .v050, name: "second", pins: hostedPins),
             Store(release: .v060, name: "first", pins: ["oci/registry.sample.test/library/base:1", tillPin]),
             Store(release: .v060, name: "second", pins: [tillPin]),
+            Store(release: .v070, name: "first", pins: ["oci/registry.sample.test/library/base:1", appPin]),
+            Store(release: .v070, name: "second", pins: [appPin]),
         ] + (6...9).map { Store(release: .vf94722c8, name: "schema\($0)", schema: $0) }
 
     /// The release of the bundle, the inventory and the interrupted download.

@@ -29,9 +29,10 @@ struct SurfaceTests {
         let example = try release.read("cluster.example.toml")
         let environment = ["HOME": "/h"]
         let defaults = try NodeConfiguration.parse(example, environment: environment, sections: .ofSite)
-        // The one default that has changed gave wrong results. The changelog names this line, which restores it.
-        let none = try NodeConfiguration.parse(
-            "[registry]\nfresh_for = \"5m\"", environment: environment, sections: .ofSite)
+        // The one default that changed in 0.7.0 gave wrong results. The changelog names this line, which restores it.
+        let since = Release.all.drop { $0.name != Release.v070.name }.map(\.name)
+        let restored = since.contains(release.name) ? "" : "[registry]\nfresh_for = \"5m\""
+        let none = try NodeConfiguration.parse(restored, environment: environment, sections: .ofSite)
         #expect(
             defaults.configuration == none.configuration,
             "a default is another one. \(Surface(release).advice)")
@@ -82,7 +83,7 @@ struct SurfaceTests {
         #expect(released.missing(in: today).isEmpty, "\(Surface(release).advice)")
     }
 
-    @Test(arguments: [Release.vf94722c8, .v030, .v040, .v050, .v060])
+    @Test(arguments: [Release.vf94722c8, .v030, .v040, .v050, .v060, .v070])
     func keepsRoutesMetricsAndJSONFields(release: Release) async throws {
         let surface = Surface(release)
         let site = try await ReleasedSite(release, release.founderData)
