@@ -5,7 +5,7 @@ import Support
 
 import struct FoundationEssentials.Date
 
-/// The only source of time for the fleet's drivers.
+/// The monotonic and wall clocks of the fleet's drivers, which a test can replace.
 package struct FleetClock: Sendable {
     package let monotonic: any MonotonicClock
     private let date: @Sendable () -> Date
