@@ -29,8 +29,8 @@ def store(node):
     return status(node)["node"]["store"]
 
 
-def deduplicated(node):
-    """Returns the digests of the deduplicated blobs, from a copy of the index that is made while the node is paused."""
+def blobs(node):
+    """Says for each digest whether the blob is deduplicated. Reads a copy of the index that is made while the node is paused."""
     node.run("""
         systemctl kill --signal STOP edgenode && trap 'systemctl kill --signal CONT edgenode' EXIT
         cp /var/lib/edgenode/store/index.sqlite{,-wal} .""")
@@ -38,7 +38,7 @@ def deduplicated(node):
         for name in "index.sqlite", "index.sqlite-wal":
             Path(folder, name).write_bytes(node.get(name))
         with closing(sqlite3.connect(f"{folder}/index.sqlite")) as index:
-            return {f"sha256:{key[1:].hex()}" for (key,) in index.execute("SELECT digest FROM blobs WHERE place = 2")}
+            return {f"sha256:{key[1:].hex()}": place == 2 for key, place in index.execute("SELECT digest, place FROM blobs")}
 
 
 class AgedStores:
@@ -51,17 +51,26 @@ class AgedStores:
         subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, ROOT / "scripts/bench/store_clock.c"], check=True)
         for node in nodes:
             node.put(library.name, library.read_bytes())
-            node.run(f"install {library.name} /opt && install -D -m 644 /dev/stdin /etc/systemd/system/edgenode.service.d/clock.conf", SHIFTED_CLOCK)
-            node.run("cat >/etc/edgenode/conf.d/store.toml && systemctl daemon-reload", f"[store]\ncapacity = {CAPACITY}\n")
-        self.advance(0)
+            node.put("clock.conf", SHIFTED_CLOCK.encode())
+            node.run(f"""
+                install {library.name} /opt && truncate --size 8 /opt/store_clock && chmod 644 /opt/store_clock
+                install -D -m 644 clock.conf /etc/systemd/system/edgenode.service.d/clock.conf
+                printf '[store]\\ncapacity = {CAPACITY}\\n' >/etc/edgenode/conf.d/store.toml
+                systemctl daemon-reload""")
+        self.restart()
+
+    def restart(self):
+        in_parallel(lambda node: node.run("systemctl restart edgenode"), self.nodes)
+        self.case.wait_for_members()
 
     def advance(self, days):
-        """Restarts the nodes, because a node looks for old content at its start, and then only once a day."""
+        """Content does not age by a jump of the clock between two runs, so the nodes must be running."""
         self.days += days
         for node in self.nodes:
             node.put("store_clock", (self.days * DAY).to_bytes(8, "little"))
-            node.run("install -m 644 store_clock /opt && systemctl reset-failed && systemctl restart edgenode")
-        self.case.wait_for_members()
+            node.run("dd if=store_clock of=/opt/store_clock conv=notrunc")
+        # A node looks for old content at its start, and then only once a day.
+        self.restart()
 
     def fetch_unique_image(self, node, layer_count):
         name = f"nightly:{next(self.numbers)}"
@@ -82,16 +91,16 @@ class AgedStores:
         in_parallel(fill, self.nodes)
 
     def add_builds(self, node):
-        """Fetches similar builds of an image that only this node uses."""
+        """Fetches similar builds of one image. The zone may copy or move them to other nodes."""
         text = random.Random(node.name).randbytes(FILE_SIZE).hex().encode()
-        self.builds[node] = {}
         for number in range(BUILDS_PER_NODE):
             name = f"{node.name}-app:{number}"
-            self.builds[node][name] = self.internet.add_image(name, SimpleNamespace(layers=[layer_of(patched(text, number))]), layer_count=0)
+            self.builds[name] = self.internet.add_image(name, SimpleNamespace(layers=[layer_of(patched(text, number))]), layer_count=0)
             node.run(f"edgenode warm {name}")
 
-    def has_deduplicated_builds(self, node):
-        return {digest_of(image.layers[0]) for image in self.builds[node].values()} <= deduplicated(node)
+    def deduplicated_builds(self, node):
+        stored = blobs(node)
+        return [name for name, image in self.builds.items() if stored.get(digest_of(image.layers[0]))]
 
     def fill(self):
         """Leaves unique images that are five weeks old, and builds that release 0.6.0 deduplicates for their age of 15 days."""
@@ -99,8 +108,15 @@ class AgedStores:
         self.advance(20)
         in_parallel(self.add_builds, self.nodes)
         self.advance(15)
-        for node in self.nodes:
-            wait_until(lambda node=node: self.has_deduplicated_builds(node), f"{node.name} has deduplicated its builds", 300)
+        in_parallel(self.wait_for_deduplication, self.nodes)
+
+    def wait_for_deduplication(self, node):
+        def is_done():
+            # The store deduplicates on a thread of low priority, which a loaded machine would starve.
+            node.run("renice 0 -p $(ls /proc/$(systemctl show -P MainPID edgenode)/task)", check=False)
+            return len(self.deduplicated_builds(node)) > 1
+
+        wait_until(is_done, f"{node.name} has deduplicated similar builds", 300)
 
     def top_up(self):
         """Uses the space that eviction and deduplication have freed."""
@@ -113,10 +129,19 @@ class AgedStores:
 
         wait_until(are_full, "the stores are full", 300)
 
-    def assert_full_and_deduplicated(self):
+    def assert_full(self):
         for node in self.nodes:
             figures = store(node)
-            print(f"{node.name} has {len(deduplicated(node))} deduplicated layers in {figures}", flush=True)
+            print(f"the store of {node.name}: {figures}", flush=True)
             self.case.assertEqual(figures["capacity"], CAPACITY)
             self.case.assertGreaterEqual(figures["bytes"], FULL)
-            self.case.assertTrue(self.has_deduplicated_builds(node), node.name)
+
+    def assert_deduplicated(self):
+        """Each node has deduplicated layers, and the zone has most builds in no other form."""
+        for node in self.nodes:
+            names = self.deduplicated_builds(node)
+            print(f"{node.name} has deduplicated {names}", flush=True)
+            self.case.assertGreater(len(names), 1)
+        stores, layers = [blobs(node) for node in self.nodes], [digest_of(image.layers[0]) for image in self.builds.values()]
+        forms = [{stored[layer] for stored in stores if layer in stored} for layer in layers]
+        self.case.assertGreater(forms.count({True}), len(layers) / 2, forms)

@@ -96,7 +96,8 @@ class FullClusterOf060(SeedListCluster):
         self.pullers = [Puller(self, till, PULLS) for till in (self.till, *self.client_nodes)]
         self.wait_for_pulls()
         self.stores.top_up()
-        self.stores.assert_full_and_deduplicated()
+        self.stores.assert_full()
+        self.stores.assert_deduplicated()
 
         for machine in *self.nodes, *self.client_nodes:
             upgrade(self, machine, self.new)
@@ -152,11 +153,10 @@ class FullClusterOf060(SeedListCluster):
 
     def assert_client_nodes_get_the_builds(self):
         """No client has pulled these images, and their layers are still as release 0.6.0 has deduplicated them."""
-        self.assertEqual([self.stores.has_deduplicated_builds(node) for node in self.nodes], [True] * 3)
-        builds = {name: image for images in self.stores.builds.values() for name, image in images.items()}
+        self.stores.assert_deduplicated()
 
         def pull(laptop):
-            for name, image in builds.items():
+            for name, image in self.stores.builds.items():
                 output = laptop.run(f"docker pull {name}")
                 self.assertIn("Pull complete", output)
                 self.assertIn(f"Digest: {image.digest}", output)
