@@ -1,5 +1,5 @@
 #!/bin/sh
-# The program of the rollout named edgenode (docs/reference/upgrades.md). It is a script so that it can restore the previous
+# The program of the rollout named edgenode (docs/fleet/reference/upgrades.md). It is a script so that it can restore the previous
 # package when /usr/bin/edgenode is broken.
 #
 #   upgrade install   installs the package in ROLLOUT_IMAGES; the last line of the output is the result

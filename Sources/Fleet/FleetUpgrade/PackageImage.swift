@@ -83,7 +83,7 @@ package struct PackageImage: Sendable {
             .badData,
             "the signing key is too weak: it is \(weakness). Create a new one with: openssl genpkey -algorithm EC "
                 + "-pkeyopt ec_paramgen_curve:P-256\n"
-                + "If the nodes trust only the weak key, see \"Replace the signing key\" in docs/upgrade.md, and pass "
+                + "If the nodes trust only the weak key, see \"Replace the signing key\" in docs/fleet/upgrade.md, and pass "
                 + "--allow-weak-key.")
     }
 

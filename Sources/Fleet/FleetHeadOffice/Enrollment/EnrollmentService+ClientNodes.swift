@@ -13,7 +13,7 @@ package struct KnownClientNode: Codable, Sendable, Equatable {
     }
 }
 
-/// Creates and revokes client tokens, and removes client nodes (docs/client-nodes.md).
+/// Creates and revokes client tokens, and removes client nodes (docs/fleet/client-nodes.md).
 extension EnrollmentService {
     /// Returns the client nodes of the site with this name.
     package typealias ClientNodes = @Sendable (_ site: String) -> [KnownClientNode]

@@ -7,7 +7,7 @@ import RegistryCore
 import Replication
 import Support
 
-/// Layers that another node pushes as deltas (docs/bandwidth.md).
+/// Layers that another node pushes as deltas (docs/hosting/reference/caching.md).
 extension PushEndpoint {
     /// Rebuilds a layer from a delta that was uploaded as a blob. The response is 202 while that is in progress, and
     /// the client repeats the request.
