@@ -17,7 +17,9 @@ extension SimulatedZone {
     }
 
     func resolveOffline(_ tag: Int, at node: SimulatedNode) throws(Violation) -> UInt64? {
-        if let answer = try newer(tag, at: node, from: neighbors(of: node)) { node.answers[tag] = answer }
+        if let answer = try newer(tag, at: node, from: neighbors(of: node)) {
+            take(answer, for: tag, at: node)
+        }
         return node.answers[tag]?.image
     }
 
@@ -37,9 +39,20 @@ extension SimulatedZone {
 
     private func adopt(_ tag: Int, at target: SimulatedNode, from node: SimulatedNode) throws(Violation) {
         guard let answer = try newer(tag, at: target, from: [node], isCopy: true) else { return }
-        target.answers[tag] = answer
+        take(answer, for: tag, at: target)
         // The new value changes the node's inventory.
         for neighbor in neighbors(of: target) { neighbor.scans.noteChange(now: now) }
+    }
+
+    /// After a rollback, an answer whose age a reboot has erased can lose against an older one. Nothing shows
+    /// afterward that their order was unknown, so it is recorded here.
+    private func take(_ answer: Answer, for tag: Int, at node: SimulatedNode) {
+        if let own = node.answers[tag], answer.observed < own.observed,
+            observation(tag, at: node)?.maximumAge == nil
+        {
+            unordered.insert(own.image)
+        }
+        node.answers[tag] = answer
     }
 
     private func observation(_ tag: Int, at node: SimulatedNode) -> NameObservation? {
