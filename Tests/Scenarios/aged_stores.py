@@ -19,8 +19,9 @@ from wan_images import layer_of, patched
 DAY = 86_400
 # The smallest that a store may have.
 CAPACITY = 64 << 20
-# Halfway between the default watermarks, which a full store moves between.
-FULL = 0.9 * CAPACITY
+# A full store moves between the watermarks, and this is the lower one. To bring all stores above it at the same moment would take so
+# many new images that the zone had no room for their copies.
+FULL = 0.85 * CAPACITY
 BUILDS_PER_NODE = 4
 SHIFTED_CLOCK = "[Service]\nEnvironment=LD_PRELOAD=/opt/store_clock.so STORE_CLOCK_FILE=/opt/store_clock\n"
 

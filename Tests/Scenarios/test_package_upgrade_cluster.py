@@ -108,6 +108,8 @@ class FullClusterOf060(SeedListCluster):
             upgrade(self, machine, self.new)
             self.resume(machine)
         self.secure_clients()
+        # An image that 0.6.0 has cached without its attestation is completed after its next pull.
+        self.assert_serves(first)
         self.wait_until_safe()
 
         self.site.cut_link()
