@@ -19,9 +19,9 @@ from wan_images import layer_of, patched
 DAY = 86_400
 # The smallest that a store may have.
 CAPACITY = 64 << 20
-# A full store moves between the watermarks, and this is the lower one. To bring all stores above it at the same moment would take so
-# many new images that the zone had no room for their copies.
-FULL = 0.85 * CAPACITY
+# In a zone of 0.6.0, a full store stays just below the low watermark. To bring all stores above it at the same moment would take so many
+# new images that they displaced all older content.
+FULL = 0.85 * CAPACITY - 2 * FILE_SIZE
 BUILDS_PER_NODE = 4
 SHIFTED_CLOCK = "[Service]\nEnvironment=LD_PRELOAD=/opt/store_clock.so STORE_CLOCK_FILE=/opt/store_clock\n"
 
