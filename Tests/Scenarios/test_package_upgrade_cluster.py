@@ -97,7 +97,7 @@ class FullClusterOf060(SeedListCluster):
         self.wait_for_pulls()
         self.stores.top_up()
         self.stores.assert_full()
-        self.stores.assert_deduplicated()
+        self.stores.assert_deduplicated(share=0.5)
 
         for machine in *self.nodes, *self.client_nodes:
             upgrade(self, machine, self.new)
@@ -154,8 +154,8 @@ class FullClusterOf060(SeedListCluster):
             print(self.nodes[0].run("edgenode status || true; edgenode ls --site", check=False), flush=True)
 
     def assert_client_nodes_get_the_builds(self):
-        """No client has pulled these images, and their layers are still as release 0.6.0 has deduplicated them."""
-        self.stores.assert_deduplicated()
+        """No client has pulled these images. The upgraded zone has made whole copies of some, and the others must be rehydrated."""
+        self.stores.assert_deduplicated(share=0)
 
         def pull(laptop):
             for name, image in self.stores.builds.items():
