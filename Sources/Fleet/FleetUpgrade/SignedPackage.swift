@@ -81,7 +81,8 @@ package struct SignedPackage: Sendable {
             throw CommandFailure(
                 .badData,
                 "the package's signing key is too weak: it is \(weakness); add an ECDSA P-256 key to the node's "
-                    + "upgrade.pub, and sign with that one (\"Replace the signing key\" in docs/fleet/upgrade.md)")
+                    + "upgrade.pub, and sign with that one (\"Replace the signing key\" in docs/fleet/upgrade.md)"
+            )
         }
     }
 
