@@ -137,12 +137,12 @@ class AgedStores:
             self.case.assertEqual(figures["capacity"], CAPACITY)
             self.case.assertGreaterEqual(figures["bytes"], FULL)
 
-    def assert_deduplicated(self, share):
-        """Each node has deduplicated layers, and the zone has more than this share of the builds in no other form."""
+    def assert_deduplicated(self):
+        """Each node has deduplicated layers, and the zone has most builds in no other form."""
         for node in self.nodes:
             names = self.deduplicated_builds(node)
             print(f"{node.name} has deduplicated {names}", flush=True)
             self.case.assertGreater(len(names), 1)
         stores, layers = [blobs(node) for node in self.nodes], [digest_of(image.layers[0]) for image in self.builds.values()]
         forms = [{stored[layer] for stored in stores if layer in stored} for layer in layers]
-        self.case.assertGreater(forms.count({True}), len(layers) * share, forms)
+        self.case.assertGreater(forms.count({True}), len(layers) / 2, forms)

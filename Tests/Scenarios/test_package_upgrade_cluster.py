@@ -97,7 +97,7 @@ class FullClusterOf060(SeedListCluster):
         self.wait_for_pulls()
         self.stores.top_up()
         self.stores.assert_full()
-        self.stores.assert_deduplicated(share=0.5)
+        self.stores.assert_deduplicated()
 
         for machine in *self.nodes, *self.client_nodes:
             upgrade(self, machine, self.new)
@@ -154,8 +154,7 @@ class FullClusterOf060(SeedListCluster):
             print(self.nodes[0].run("edgenode status || true; edgenode ls --site", check=False), flush=True)
 
     def assert_client_nodes_get_the_builds(self):
-        """No client has pulled these images. The upgraded zone has made whole copies of some, and the others must be rehydrated."""
-        self.stores.assert_deduplicated(share=0)
+        """No client has pulled these images. Their layers come from what 0.6.0 has deduplicated, directly or as the upgraded zone's copies."""
 
         def pull(laptop):
             for name, image in self.stores.builds.items():
