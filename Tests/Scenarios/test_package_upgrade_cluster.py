@@ -87,6 +87,8 @@ class FullClusterOf060(SeedListCluster):
     def join(self, laptop):
         self.install(laptop)
         laptop.run("systemctl start docker")
+        checksum_key = re.search(r'key = "(.*)"', self.internet.sums.table)[1]
+        laptop.run(f"su -l pulls -c 'go env -w GOSUMDB={checksum_key}'")
         print(laptop.run("edgenode join -", self.old_token), flush=True)
         return laptop
 
