@@ -88,4 +88,4 @@ class Machines(Scenario):
 
     def test_go_containerd_docker_and_podman_during_an_outage(self):
         self.enterContext(mock.patch.dict(os.environ, TEST_PACKAGE=str(self.package())))
-        run_scenarios(self, CACHE_NODE, ["test_three_machines.ThreeMachines"])
+        run_scenarios(self, CACHE_NODE, ["test_three_machines.ThreeMachines", "test_three_machines.SeedList"])
