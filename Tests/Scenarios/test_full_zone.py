@@ -128,6 +128,8 @@ class Limits(FullZone):
             self.advance(0.01)
             self.store(full, image(number))
         wait_until(lambda: self.holders([full, other], popular) == [other], "the surplus copy is evicted")
+        # The pass that has evicted it may still be running.
+        full.command("gc")
         evicted = self.metric(full, "evicted_bytes_total")
         for _ in range(3):
             self.assertTrue(self.pull(full, popular))
