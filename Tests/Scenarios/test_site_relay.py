@@ -273,6 +273,19 @@ class AllClients(ShopScenario):
         self.till.run("curl -fsS https://localhost:4898/client-config/uninstall | sh")
         self.assertEqual(self.till.run("find /etc /var/lib -maxdepth 4 -name '*edgenode*'; su cashier -c 'go env GONOSUMDB'"), "own.example\n")
 
+    def test_docker_uses_a_node_that_has_just_come_back_when_the_other_fails(self):
+        self.open_shop("dockerd", "containerd")
+        second = self.join("oslo-2")
+        self.configure_till(self.first)
+        self.refresh_until(f"grep -q {second.place.address} {RELAY}/nodes")
+        self.till.run("systemctl stop edgenode-refresh.path")
+        self.first.stop()
+        self.pull("docker", "docker.io")
+        self.assertIn(f"{self.first.place.address}:4890", self.till.run("ls /run/edgenode-relay"))
+        self.first.start()
+        second.stop()
+        self.pull("docker", "docker.io")
+
     def test_docker_follows_a_renamed_head_office_and_finds_the_node_by_its_name(self):
         self.open_shop("dockerd", "containerd", "go")
         self.configure_till(self.first)

@@ -43,12 +43,11 @@ connect_node() {
 # Sets $nodes to the nodes in the order in which to try them: those that have just failed come last.
 read_nodes() {
     local node failed=()
-    nodes=() preferred=0
+    nodes=()
     [[ -r $folder/nodes ]] || return 0
     while read -r node; do
         if is_recent "$node" 30; then failed+=("$node"); else nodes+=("$node"); fi
     done <"$folder/nodes"
-    preferred=${#nodes[@]}
     nodes+=("${failed[@]}")
 }
 # Copies both directions until one ends. bash cannot enable TCP keepalive, so a probe notices a server that was switched off.
@@ -134,16 +133,16 @@ is_from_root() {
     [[ $owner == 0 ]]
 }
 serve_proxy() {
-    local wanted node index
+    local wanted node
     # Other users would reach any host as the relay's user, and could use the password of dockerd's earlier proxy.
     is_from_root || { read_head 1; reject "403 This proxy serves only dockerd"; }
     read_head 30 || exit 0
     [[ ${first[0]} == CONNECT && ${first[1]} =~ ^[][A-Za-z0-9._:-]+:[0-9]{1,5}$ ]] || reject '405 Only CONNECT is supported'
     wanted=${first[1],,}
     # dockerd's mirrors are the nodes themselves. It tries the next one after an error.
-    for index in "${!nodes[@]}"; do
-        [[ ${nodes[index]} == "$wanted" ]] || continue
-        ((index < preferred || preferred == 0)) && connect_node "$wanted" && accept
+    for node in "${nodes[@]}"; do
+        [[ $node == "$wanted" ]] || continue
+        connect_node "$wanted" && accept
         reject '502 The edgenode node is unreachable'
     done
     if grep -qsFx -e "$wanted" -e "${wanted%:443}" "$folder/tunnels"; then
