@@ -196,6 +196,28 @@ class SavedKey(SeedList):
         for node in first, third, stolen:
             self.assert_is_revoked(node, second)
 
+    def test_a_machine_joins_survivors_whose_token_has_expired(self) -> None:
+        first, second, third = self.seed_list(3)
+        shutil.move(root_key(first), root_key(second))
+        first.stop()
+        self.restart_after(30, second, third)
+        new = self.new_node("new")
+        set_clock(new, 30 * DAY)
+        new.command("join", "-", stdin=second.command("cluster", "invite", "--zone", "oslo").stdout)
+        new.start()
+        wait_until(lambda: alive(new) == ["n2", "n3"], "the new machine meets the survivors")
+
+        # This machine dates its join back, and then contacts an old member and the new one.
+        for member in second, new:
+            stranger = self.new_node("stranger")
+            stranger.command("join", "-", stdin=self.join_token)
+            set_clock(stranger, 30 * DAY)
+            address = member.environment["EDGENODE_CLUSTER_LISTEN"]
+            stranger.environment["EDGENODE_CLUSTER_SEEDS"] = address
+            stranger.start()
+            wait_until(lambda stranger=stranger, member=member: key_of(stranger) in refused(member), f"{member.name} rejects the expired token")
+            self.assertEqual(alive(stranger), [])
+
     def assert_is_revoked(self, node: Node, member: Node) -> None:
         node.stop()
         node.start()

@@ -66,9 +66,9 @@ extension GossipCore {
     }
 
     /// Decides whether this node may communicate with an authenticated node.
-    package mutating func admit(_ certifiedRecord: CertifiedMemberRecord, wall: Date) -> Result<
-        Trust.Admission, TrustError
-    > {
-        cluster.admit(certifiedRecord, now: max(wall, clock.floor))
+    package mutating func admit(_ certifiedRecord: CertifiedMemberRecord, dialed: Endpoint? = nil, wall: Date)
+        -> Result<Trust.Admission, TrustError>
+    {
+        cluster.admit(certifiedRecord, dialed: dialed, now: max(wall, clock.floor))
     }
 }

@@ -312,7 +312,8 @@ extension ClusterView {
     }
 
     /// Decides whether this node may communicate with an authenticated node.
-    mutating func admit(_ certifiedRecord: CertifiedMemberRecord, now: Date) -> Result<
+    /// - Parameter dialed: the address at which this node has reached it, or nil if the other node has connected.
+    mutating func admit(_ certifiedRecord: CertifiedMemberRecord, dialed: Endpoint?, now: Date) -> Result<
         Trust.Admission, TrustError
     > {
         let certifiedRecord = withLatestCertificate(
@@ -320,16 +321,24 @@ extension ClusterView {
         let record = certifiedRecord.record
         guard record.cluster == trust.cluster else { return .failure(.otherCluster(record.cluster)) }
         // The join time is self-reported, and anyone with the token can claim any time. A node that appears
-        // late must therefore be known to other members, which forward its record.
+        // late must therefore be known to other members, which forward its record. A newcomer has nobody to ask,
+        // and so believes its seeds.
         if let deadline = certifiedRecord.certificate?.serial.sharedUntil,
             now > deadline.addingTimeInterval(Self.acquaintance),
-            position(of: record.node) == nil, former[own.credentials.secret.tag(of: record.node)] == nil
+            position(of: record.node) == nil, former[own.credentials.secret.tag(of: record.node)] == nil,
+            !configuration.seeds.contains(where: { $0.endpoint == dialed }) || knowsMember(joinedBy: deadline)
         {
             return .failure(.joinedTooLate(deadline))
         }
         let result = trust.admit(certifiedRecord.certificate, key: record.node, now: now)
         if case .success = result, let refusal = refusal(ofProtocols: record) { return .failure(refusal) }
         return result
+    }
+
+    /// Whether this node or a member that it knows had joined by that time.
+    private func knowsMember(joinedBy date: Date) -> Bool {
+        ([own.certificate] + known.map { members[$0].certifiedRecord.certificate })
+            .contains { $0.map { $0.joined <= date } ?? false }
     }
 
     /// Returns an error if the record's node has no protocol version in common with this node.

@@ -399,9 +399,12 @@ public final class GossipService: Sendable {
     }
 
     /// Decides whether a node that has authenticated over TCP is a member.
-    public func admit(_ certifiedRecord: CertifiedMemberRecord) async -> Result<Trust.Admission, TrustError> {
+    /// - Parameter dialed: the address at which this node has reached it, if this node has connected.
+    public func admit(_ certifiedRecord: CertifiedMemberRecord, dialed: Endpoint? = nil) async
+        -> Result<Trust.Admission, TrustError>
+    {
         await onLoop { running in
-            let result = running.core.admit(certifiedRecord, wall: Date())
+            let result = running.core.admit(certifiedRecord, dialed: dialed, wall: Date())
             if case .failure(let refusal) = result {
                 self.report(.refused(certifiedRecord.record.node, refusal))
             }

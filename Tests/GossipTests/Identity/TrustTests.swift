@@ -100,8 +100,10 @@ import Testing
         func core(_ credentials: ClusterCredentials) -> GossipCore {
             var rng = GossipRandom(seed: [UInt8](repeating: 1, count: 32))
             return GossipCore(
-                GossipConfiguration(endpoints: [CoreBench.endpoint(1)]), credentials: credentials,
-                trust: cluster.trust(), state: [], now: GossipTime(), wall: cluster.start, rng: &rng)
+                GossipConfiguration(
+                    endpoints: [CoreBench.endpoint(1)], seeds: [.init(endpoint: CoreBench.endpoint(2))]),
+                credentials: credentials, trust: cluster.trust(), state: [], now: GossipTime(),
+                wall: cluster.start, rng: &rng)
         }
         // It says that it joined in time, which anybody can who has the token.
         let card = core(try node(joined: 0)).certifiedRecord
@@ -109,6 +111,24 @@ import Testing
         #expect(
             member.admit(card, wall: deadline.addingTimeInterval(7200)).failure == .joinedTooLate(deadline))
         #expect(member.admit(card, wall: deadline).success != nil)
+
+        // Only a node that has joined after the deadline believes a seed, and only if it has dialed that seed.
+        let (seed, other) = (CoreBench.endpoint(2), CoreBench.endpoint(3))
+        let later = deadline.addingTimeInterval(30 * 86_400)
+        let newKey = try NodeKey.generate()
+        let newInvitation = InvitationCertificate(
+            cluster: invitation.cluster, key: invitationKey.id, serial: .random(), zone: invitation.zone,
+            roles: [], issued: later, joinBy: later.addingTimeInterval(60),
+            expires: later.addingTimeInterval(86_400), root: cluster.root)
+        var newcomer = core(
+            try ClusterCredentials(
+                key: newKey, secret: cluster.secret, root: cluster.root.id,
+                certificate: NodeCertificate(
+                    invitation: newInvitation, node: newKey.id, joined: later, key: invitationKey)))
+        #expect(newcomer.admit(card, dialed: seed, wall: later).success != nil)
+        #expect(newcomer.admit(card, dialed: other, wall: later).failure == .joinedTooLate(deadline))
+        #expect(newcomer.admit(card, wall: later).failure == .joinedTooLate(deadline))
+        #expect(member.admit(card, dialed: seed, wall: later).failure == .joinedTooLate(deadline))
     }
 
     @Test func invitationAdmitsFirstKeyAndBlocksConflictingKeys() throws {

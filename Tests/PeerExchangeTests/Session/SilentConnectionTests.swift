@@ -29,7 +29,7 @@ struct SilentConnectionTests {
             connections = PeerConnections(
                 identity: SessionIdentity(
                     credentials: caller.credentials, certifiedRecord: { gossip.certifiedRecord },
-                    admit: { await gossip.admit($0) }),
+                    admit: { await gossip.admit($0, dialed: $1) }),
                 limits: limits, counters: ExchangeCounters(), group: MultiThreadedEventLoopGroup.singleton,
                 logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
             ) { _ in location.endpoint.withLock { $0 } }

@@ -62,7 +62,7 @@ final class TestMember: Sendable {
         self.gossip = gossip
         let identity = SessionIdentity(
             credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
-            admit: { await gossip.admit($0) })
+            admit: { await gossip.admit($0, dialed: $1) })
         server = try await PeerServer.start(
             host: "127.0.0.1", port: port, identity: identity, limits: limits, counters: counters,
             group: group, logger: logger

@@ -27,7 +27,7 @@ final class SpeakingMember: Sendable {
             port: Int(endpoint.port), stateFile: folder.path + "/cluster/state", group: group, logger: logger)
         let identity = SessionIdentity(
             credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
-            admit: { await gossip.admit($0) })
+            admit: { await gossip.admit($0, dialed: $1) })
         connections = PeerConnections(
             identity: identity, limits: SessionLimits(), counters: ExchangeCounters(), group: group,
             logger: logger

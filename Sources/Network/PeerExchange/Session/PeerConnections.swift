@@ -279,8 +279,8 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
                     // A peer can reject this node and close the channel before this task resumes.
                     channel.eventLoop.makeCompletedFuture {
                         let handler = SessionHandler(
-                            .dialler(expecting), identity: identity, limits: limits, counters: counters,
-                            loop: channel.eventLoop)
+                            .dialler(expecting, at: endpoint), identity: identity, limits: limits,
+                            counters: counters, loop: channel.eventLoop)
                         try channel.pipeline.syncOperations.addHandler(handler)
                         return (
                             channel, NIOLoopBound(handler, eventLoop: channel.eventLoop),

@@ -19,7 +19,9 @@ package protocol PeerDirectory: Sendable {
     func observed(_ node: NodeID, _ observation: PeerObservation)
     func observe(_ handler: @escaping @Sendable (GossipEvent) -> Void)
     func certifiedRecord(of node: NodeID) async -> CertifiedMemberRecord?
-    func admit(_ certifiedRecord: CertifiedMemberRecord) async -> Result<Trust.Admission, TrustError>
+    func admit(_ certifiedRecord: CertifiedMemberRecord, dialed: Endpoint?) async -> Result<
+        Trust.Admission, TrustError
+    >
 
     // MARK: content
 

@@ -55,8 +55,9 @@ extension SessionHandler {
         let bound = NIOLoopBound((self, then), eventLoop: context.eventLoop)
         let loop = context.eventLoop
         let admit = identity.admit
+        let dialed: Endpoint? = if case .dialler(_, let endpoint) = role { endpoint } else { nil }
         Task {
-            let result = await admit(certifiedRecord)
+            let result = await admit(certifiedRecord, dialed)
             loop.execute { bound.value.1(bound.value.0, result) }
         }
     }

@@ -9,7 +9,7 @@ final class SessionHandler: ChannelInboundHandler {
 
     enum Role {
         /// The node expected at the address, or nil to accept any member.
-        case dialler(NodeID?)
+        case dialler(NodeID?, at: Endpoint)
         case listener(serve: @Sendable (PeerRequest, PeerIdentity) async -> PeerReply)
     }
 
@@ -75,7 +75,7 @@ final class SessionHandler: ChannelInboundHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         guard handshakeTimer == nil else { return }
-        guard case .dialler(let node) = role else { return expectNext(in: limits.greetingTimeout) }
+        guard case .dialler(let node, _) = role else { return expectNext(in: limits.greetingTimeout) }
         expectNext(in: limits.handshakeTimeout)
         if let node { begin(with: node) } else { write(driver.askForName()) }
     }

@@ -4,11 +4,14 @@ internal import NIOCore
 
 /// The identity that this node presents to peers, and the membership check that a session needs.
 package struct SessionIdentity: Sendable {
+    package typealias MembershipCheck =
+        @Sendable (CertifiedMemberRecord, _ dialed: Endpoint?) async -> Result<Trust.Admission, TrustError>
+
     package let credentials: ClusterCredentials
     /// Returns the certified record that this node presents.
     package let certifiedRecord: @Sendable () -> CertifiedMemberRecord
     /// Decides whether the other side is a member.
-    package let admit: @Sendable (CertifiedMemberRecord) async -> Result<Trust.Admission, TrustError>
+    package let admit: MembershipCheck
     /// Takes a step of `ClusterKeyring` that a peer has sent.
     package var rotate: @Sendable ([UInt8]) -> Void = { _ in }
     /// The generation of the cluster secret with which to dial.
@@ -16,7 +19,7 @@ package struct SessionIdentity: Sendable {
 
     package init(
         credentials: ClusterCredentials, certifiedRecord: @escaping @Sendable () -> CertifiedMemberRecord,
-        admit: @escaping @Sendable (CertifiedMemberRecord) async -> Result<Trust.Admission, TrustError>
+        admit: @escaping MembershipCheck
     ) {
         (self.credentials, self.certifiedRecord, self.admit) = (credentials, certifiedRecord, admit)
     }

@@ -168,7 +168,7 @@ package final class ClusterRuntime: Sendable {
         let counters = ExchangeCounters(link: bandwidth.link)
         var identity = SessionIdentity(
             credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
-            admit: { await gossip.admit($0) })
+            admit: { await gossip.admit($0, dialed: $1) })
         identity.rotate = { step in gossip.changeKeyring { (try? $0.append(steps: step)) != nil } }
         let connections = PeerConnections(
             identity: identity, limits: limits, counters: counters, group: group, logger: logger

@@ -68,7 +68,7 @@ package struct RevocationCheck: Sendable {
         let now = enrollment.now()
         let identity = SessionIdentity(
             credentials: credentials, certifiedRecord: { certifiedRecord },
-            admit: { peer in
+            admit: { peer, _ in
                 var trust = credentials.trust(strictExpiry: false)
                 return trust.admit(peer.certificate, key: peer.record.node, now: now)
             })

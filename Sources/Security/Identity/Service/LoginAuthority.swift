@@ -157,7 +157,8 @@ final class LoginAuthority: Sendable {
         }
         var (writer, issuers) = (WireWriter(), [NodeID: Bool]())
         for (node, record) in records.sorted(by: { "\($0.key)" < "\($1.key)" }) {
-            let isIssuer = (try? await gossip.admit(record).get())?.roles.contains(.issuer) == true
+            let isIssuer =
+                (try? await gossip.admit(record, dialed: nil).get())?.roles.contains(.issuer) == true
             issuers[node] = isIssuer
             if isIssuer { record.write(to: &writer) }
         }

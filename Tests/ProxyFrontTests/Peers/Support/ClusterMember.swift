@@ -82,7 +82,7 @@ final class ClusterMember: Sendable {
         self.gossip = gossip
         identity = SessionIdentity(
             credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
-            admit: { await gossip.admit($0) })
+            admit: { await gossip.admit($0, dialed: $1) })
         connections = PeerConnections(
             identity: identity, limits: SessionLimits(), counters: counters, group: group, logger: logger
         ) { node in gossip.members.first { $0.node == node }?.endpoint }

@@ -53,7 +53,9 @@ final class SimulatedDirectory: PeerDirectory {
 
     func certifiedRecord(of node: NodeID) async -> CertifiedMemberRecord? { nil }
 
-    func admit(_ certifiedRecord: CertifiedMemberRecord) async -> Result<Trust.Admission, TrustError> {
+    func admit(_ certifiedRecord: CertifiedMemberRecord, dialed: Endpoint?) async -> Result<
+        Trust.Admission, TrustError
+    > {
         .failure(.notListed)
     }
 
