@@ -7,7 +7,7 @@ import Workloads
 
 /// The content to warm, built from command-line arguments or from the configuration.
 package struct WarmRequest: Sendable {
-    package var modules = WarmList()
+    package var modules: WarmList
     /// The go.mod and go.work files, which may require a toolchain.
     private var programs: [GoModFile] = []
     package var images: ImageList
@@ -32,9 +32,12 @@ package struct WarmRequest: Sendable {
     ///   - platforms: empty for all platforms.
     ///   - isConfigured: whether the sources are those of a node's configuration. Then no tool is run, and what a
     ///     command refuses is a warning where possible, so that an upgrade keeps the pins.
+    ///   - omits: see `WarmList.init`.
     package init(
-        _ subjects: [String], _ parser: PinPattern, platforms: [Platform] = [], isConfigured: Bool = false
+        _ subjects: [String], _ parser: PinPattern, platforms: [Platform] = [], isConfigured: Bool = false,
+        omits: @escaping @Sendable (ModulePath) -> Bool = { _ in false }
     ) throws(CommandFailure) {
+        modules = WarmList(omits: omits)
         images = ImageList(platforms)
         self.isConfigured = isConfigured
         var reader = WorkloadReader(runsTools: !isConfigured)

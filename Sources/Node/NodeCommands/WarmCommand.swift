@@ -1,6 +1,8 @@
 import ArgumentParser
 import FoundationEssentials
+import GoModule
 import NodeConfig
+import NodeEnvironment
 import NodeRuntime
 import OCI
 import Prefetch
@@ -84,7 +86,8 @@ package struct WarmCommand: AsyncParsableCommand {
         let configuration = try await location.configuration(for: subjects)
         let parser = try PinPattern(configuration)
         var request = try WarmRequest(
-            subjects, parser, platforms: allPlatforms ? [] : platform.isEmpty ? [.ofThisMachine] : platform)
+            subjects, parser, platforms: allPlatforms ? [] : platform.isEmpty ? [.ofThisMachine] : platform,
+            omits: Self.omission(ofModulesUnknownTo: configuration))
         if toolchains {
             for platform in platform.isEmpty ? [.ofThisMachine] : platform {
                 request.addToolchains(for: platform)
@@ -111,6 +114,23 @@ package struct WarmCommand: AsyncParsableCommand {
         line.end()
         let reserveNote = location.url == nil ? configuration.storeConfiguration.reserveNote : nil
         try await report(summary, client, reserveNote: reserveNote)
+    }
+
+    /// The node would send the names of the caller's private modules to public servers, unless it knows them as private.
+    private static func omission(ofModulesUnknownTo configuration: NodeConfiguration)
+        -> @Sendable (ModulePath) -> Bool
+    {
+        let (direct, known) = (DirectModules.patterns, configuration.privateModules)
+        let reported = Watched<Set<ModulePath>>([])
+        return { path in
+            guard direct.matches(path), !known.matches(path) else { return false }
+            if reported.update({ $0.insert(path).inserted }) {
+                Terminal.printError(
+                    "note: skipped \(path): go fetches it without the node, as GOPRIVATE or GONOPROXY demands"
+                )
+            }
+            return true
+        }
     }
 
     private func check(_ request: WarmRequest, _ site: OfflineCheck) async throws {
@@ -172,7 +192,8 @@ package struct WarmCommand: AsyncParsableCommand {
         if !missing.isEmpty {
             problems.append(
                 "the store has no space for \(pluralize(missing.count, "fetched file")): raise "
-                    + "store.capacity, free disk space or remove pins, then run this again"
+                    + "store.capacity, lower store.reserved_free, free disk space or remove pins, "
+                    + "then run this again"
                     + (reserveNote.map { " (\($0))" } ?? ""))
         }
         guard problems.isEmpty else {

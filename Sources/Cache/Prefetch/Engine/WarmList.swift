@@ -35,6 +35,13 @@ package struct WarmList: Sendable, Equatable {
             }
         }
 
+        var path: ModulePath {
+            switch self {
+            case .file(let module, _), .graph(let module, _, _), .sum(let module, _): module.path
+            case .named(let path, _), .news(let path): path
+            }
+        }
+
         package var description: String {
             switch self {
             case .file(let module, let file): "\(module).\(file.rawValue)"
@@ -86,11 +93,17 @@ package struct WarmList: Sendable, Equatable {
     private var roots: [Root] = []
     /// Modules whose zips are wanted.
     package private(set) var modules: Set<ModuleIdentity> = []
+    /// The modules that the user has named.
+    private var named: Set<ModulePath> = []
+    private let omits: @Sendable (ModulePath) -> Bool
 
-    package init() {}
+    /// - Parameter omits: returns whether to leave out a module that a file lists or another module requires.
+    package init(omits: @escaping @Sendable (ModulePath) -> Bool = { _ in false }) { self.omits = omits }
 
     private mutating func add(_ item: Item) {
-        if seen.insert(item).inserted { items.append(item) }
+        guard named.contains(item.path) || !omits(item.path), seen.insert(item).inserted else { return }
+        items.append(item)
+        if case .file(let module, .zip) = item { modules.insert(module) }
     }
 
     /// Removes and returns the pending items. They are remembered and never added again.
@@ -102,7 +115,6 @@ package struct WarmList: Sendable, Equatable {
     /// Adds all files of one version.
     private mutating func add(_ module: ModuleIdentity) {
         for file in File.allCases { add(.file(module, file)) }
-        modules.insert(module)
     }
 
     /// Adds the entries of a `go.sum`: whole modules, and only the `go.mod` of those that only the graph
@@ -234,7 +246,6 @@ package struct WarmList: Sendable, Equatable {
         guard used?.contains(module.path) ?? true else { return }
         add(.file(module, .info))
         add(.file(module, .zip))
-        modules.insert(module)
     }
 
     // MARK: names
@@ -244,9 +255,10 @@ package struct WarmList: Sendable, Equatable {
     /// - Throws: `CommandFailure.usage` naming the invalid part.
     package mutating func add(parsing text: String) throws(CommandFailure) {
         do {
-            guard let at = text.lastIndex(of: "@") else { return add(.named(try ModulePath(text), nil)) }
-            let path = try ModulePath(String(text[..<at]))
-            let query = String(text[text.index(after: at)...])
+            let at = text.lastIndex(of: "@")
+            let path = try ModulePath(String(text[..<(at ?? text.endIndex)]))
+            let query = at.map { String(text[text.index(after: $0)...]) } ?? "latest"
+            named.insert(path)
             add(.named(path, query == "latest" ? nil : try VersionQuery(query)))
         } catch {
             throw CommandFailure(
@@ -256,11 +268,11 @@ package struct WarmList: Sendable, Equatable {
 
     /// Adds a named module whose version has been resolved, with everything needed to build it.
     package mutating func add(named module: ModuleIdentity) {
+        named.insert(module.path)
         roots.append(Root(main: module))
         add(.file(module, .info))
         add(.graph(module, whole: false, root: roots.count - 1))
         add(.file(module, .zip))
-        modules.insert(module)
         add(.news(module.path))
     }
 

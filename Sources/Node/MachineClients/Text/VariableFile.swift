@@ -1,10 +1,10 @@
 /// A file of `NAME=value` lines without quoting, such as the one that `go env -w` writes.
-struct VariableFile {
+package struct VariableFile {
     private static let newline = UInt8(ascii: "\n")
 
     private var lines: [[UInt8]]
 
-    init(_ bytes: [UInt8]) {
+    package init(_ bytes: [UInt8]) {
         lines = bytes.split(separator: Self.newline, omittingEmptySubsequences: false).map(Array.init)
         if lines.last?.isEmpty == true { lines.removeLast() }
     }
@@ -12,7 +12,7 @@ struct VariableFile {
     var bytes: [UInt8] { lines.flatMap { $0 + [Self.newline] } }
 
     /// The last line with the name counts.
-    subscript(name: String) -> String? {
+    package subscript(name: String) -> String? {
         get {
             index(of: name).map { String(decoding: lines[$0].dropFirst(name.utf8.count + 1), as: UTF8.self) }
         }
