@@ -283,6 +283,7 @@ class ClientNode(Tills):
         self.assertIn("1 can be pulled offline; 1 also after losing any one node.", till.command("status").stdout)
         self.assertRegex(till.command("why", "nginx:1").stdout, r"offline +safe\n")
         self.assertEqual([till.command("warm", "--check", name, check=False).returncode for name in ("nginx:1", "redis:1")], [0, 1])
+        self.assertRegex(till.command("warm", "--check", "redis:1", check=False).stdout, r"run: edgenode warm .* # on one of the site's nodes")
         for member in self.members:
             member.stop()
         self.assertIn("Unknown for the site (no response).", till.command("status").stdout)

@@ -23,12 +23,25 @@ package struct SiteNodeContents: Sendable {
     /// - Parameter transport: one that reaches `UpstreamOrigin.site`.
     package init(_ transport: any UpstreamTransport) { self.transport = transport }
 
-    func listing() async throws -> OfflineListing { try await ask(Self.path, .get, style: .readable) }
+    func listing() async throws -> OfflineListing {
+        var listing: OfflineListing = try await ask(Self.path, .get, style: .readable)
+        listing.contents = listing.contents.map(Self.placingRemedy)
+        return listing
+    }
 
     func answer(_ question: OfflineQuestion) async throws -> OfflineAnswer {
         let body = try JSONStyle.snakeCase.encode(question)
         let post = UpstreamWriteRequest(.post, contentType: "application/json", body: .bytes(body))
-        return try await ask(Self.path, .change(post), style: .readable)
+        var answer: OfflineAnswer = try await ask(Self.path, .change(post), style: .readable)
+        answer.contents = answer.contents.map(Self.placingRemedy)
+        return answer
+    }
+
+    /// On a client node, the command would take what this machine has from its own store, and the site would not get it.
+    private static func placingRemedy(_ item: OfflineItem) -> OfflineItem {
+        var item = item
+        item.remedy = item.remedy.map { "\($0)  # on one of the site's nodes" }
+        return item
     }
 
     /// Returns the site's figures, or that they are unknown, within three seconds.

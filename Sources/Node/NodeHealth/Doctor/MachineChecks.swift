@@ -107,8 +107,9 @@ package struct MachineChecks {
                 + "edgenode site config \(ShellText.argument(site)) --set store.guaranteed_size=SIZE"
         }
         return !configuration.hostsContent
-            ? "free disk space, or remove pins"
-            : "free disk space, or delete old releases with a retention rule (docs/hosting/hosting.md#retention)"
+            ? "free disk space, remove pins, or lower store.reserved_free and reload the node"
+            : "free disk space, lower store.reserved_free and reload the node, or delete old releases with a "
+                + "retention rule (docs/hosting/hosting.md#retention)"
     }
 
     /// Checks that git is installed if `[[go.git]]` needs it.
