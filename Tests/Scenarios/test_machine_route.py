@@ -481,6 +481,21 @@ class Laptop(OneMachine):
             pc.run(f"sed -i s/a.test/b.test/ {path}")
             wait_until(lambda shown=shown: shown in pc.run("edgenode config show"), f"the route follows {path}")  # type: ignore[misc]
 
+    def test_a_change_during_an_update_is_noticed(self) -> None:
+        pc = self.pc
+        pc.run("echo https_proxy=a.test:1 >/etc/environment")
+        self.internet.down = True
+        self.configure()
+        wait_until(lambda: pc.run("systemctl show --value -p SubState edgenode-clients.path") == "waiting\n", "no update runs")
+        # The update writes the route, and then waits for the node to apply it.
+        pc.run("""
+            systemctl kill --signal STOP edgenode
+            echo https_proxy=b.test:1 >/etc/environment
+            until grep -q b.test /var/lib/edgenode/machine-route.json; do sleep 0.05; done
+            echo https_proxy=c.test:1 >/etc/environment
+            systemctl kill --signal CONT edgenode""")
+        wait_until(lambda: "https_proxy=http://c.test" in pc.run("edgenode config show"), "the route follows the second change")
+
     def test_a_proxy_of_one_shell_is_bypassed_where_it_does_not_exist(self) -> None:
         self.assertIn("route: https_proxy=http://proxy.office.test:3128", self.configure(before="https_proxy=proxy.office.test:3128"))
         self.pc.run("edgenode clients update")

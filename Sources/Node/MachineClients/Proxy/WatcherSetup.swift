@@ -32,6 +32,13 @@ struct WatcherSetup {
         plan.edit(Self.dropIn, .whole(text), for: owner)
     }
 
+    /// Returns the paths that the drop-in watches now.
+    static func watchedPaths(in root: MachineRoot) -> [String] {
+        let text = String(decoding: (try? root.read(dropIn)) ?? [], as: UTF8.self)
+        return text.split(separator: "\n").filter { $0.hasPrefix("PathChanged=/") }
+            .map { String($0.drop { $0 != "/" }).replacing("%%", with: "%") }
+    }
+
     /// Returns the path to watch for a change of `path`, or nil if no client's directory exists above it.
     private func watchable(_ path: String, after plan: ClientPlan) -> String? {
         func exists(_ path: String) -> Bool {

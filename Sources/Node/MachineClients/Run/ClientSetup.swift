@@ -92,8 +92,8 @@ package struct ClientSetup: Sendable {
         }
     }
 
-    /// systemd misses a change of the file and a restart of dockerd while the update runs, so this repeats until both are
-    /// as they were at its start.
+    /// systemd misses a change of a watched path and a restart of dockerd while the update runs, so this repeats until
+    /// nobody else has changed them since its start.
     private func update(from dataDirectory: String) throws -> SetupReport {
         var report = SetupReport(isDryRun: false)
         var applied: SetupFacts?
@@ -106,15 +106,19 @@ package struct ClientSetup: Sendable {
             let machine = Machine(root, task: .update, records: records, facts: facts)
             machine.dataDirectory = dataDirectory
             machine.mirror = try UpstreamURL(parsing: setup.mirror).origin
-            let dockerd = root.stamp(of: DockerDaemon.pidFile)
+            let inputs = WatcherSetup.watchedPaths(in: root).filter { !$0.hasPrefix(dataDirectory + "/") }
+            let stamps = (inputs + [DockerDaemon.pidFile]).map { (path: $0, stamp: root.stamp(of: $0)) }
             var run = SetupRun(on: machine, isDryRun: false, callNode: callNode)
             let earlier = report
             report = try run.perform()
+            let written = report.files.map { $0.path + "/" }
             report.files = earlier.files + report.files
             report.commands = earlier.commands + report.commands
             if records.files[DockerProxySetup.dropIn] != nil { awaitDockerJob(on: machine) }
-            let isStale = report.hasConflict || root.stamp(of: DockerDaemon.pidFile) != dockerd
-            applied = isStale ? nil : facts
+            let isStale = stamps.contains { path, stamp in
+                root.stamp(of: path) != stamp && !written.contains { $0.hasPrefix(path + "/") }
+            }
+            applied = report.hasConflict || isStale ? nil : facts
         }
         return report
     }
