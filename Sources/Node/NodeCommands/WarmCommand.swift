@@ -85,16 +85,17 @@ package struct WarmCommand: AsyncParsableCommand {
     package func run() async throws {
         let configuration = try await location.configuration(for: subjects)
         let parser = try PinPattern(configuration)
+        let skipped = Watched<Set<ModulePath>>([])
         var request = try WarmRequest(
             subjects, parser, platforms: allPlatforms ? [] : platform.isEmpty ? [.ofThisMachine] : platform,
-            omits: Self.omission(ofModulesUnknownTo: configuration))
+            omits: Self.omission(ofModulesUnknownTo: configuration, noting: skipped))
         if toolchains {
             for platform in platform.isEmpty ? [.ofThisMachine] : platform {
                 request.addToolchains(for: platform)
             }
         }
         let client = try client(configuration)
-        if check { return try await check(request, OfflineCheck(client: client, parser: parser)) }
+        if check { return try await check(request, OfflineCheck(client: client, parser: parser), skipped) }
         let line = ProgressLine()
         let summary = try await client.withContent { node in
             try await request.resolveInferredImages(with: node, parser)
@@ -117,14 +118,13 @@ package struct WarmCommand: AsyncParsableCommand {
     }
 
     /// The node would send the names of the caller's private modules to public servers, unless it knows them as private.
-    private static func omission(ofModulesUnknownTo configuration: NodeConfiguration)
-        -> @Sendable (ModulePath) -> Bool
-    {
+    private static func omission(
+        ofModulesUnknownTo configuration: NodeConfiguration, noting skipped: Watched<Set<ModulePath>>
+    ) -> @Sendable (ModulePath) -> Bool {
         let (direct, known) = (DirectModules.patterns, configuration.privateModules)
-        let reported = Watched<Set<ModulePath>>([])
         return { path in
             guard direct.matches(path), !known.matches(path) else { return false }
-            if reported.update({ $0.insert(path).inserted }) {
+            if skipped.update({ $0.insert(path).inserted }) {
                 Terminal.printError(
                     "note: skipped \(path): go fetches it without the node, as GOPRIVATE or GONOPROXY demands"
                 )
@@ -133,7 +133,9 @@ package struct WarmCommand: AsyncParsableCommand {
         }
     }
 
-    private func check(_ request: WarmRequest, _ site: OfflineCheck) async throws {
+    private func check(_ request: WarmRequest, _ site: OfflineCheck, _ skipped: Watched<Set<ModulePath>>)
+        async throws
+    {
         var request = request
         try await request.resolveInferredImages(with: site, site.parser)
         try strictness.report(request.warnings)
@@ -145,8 +147,10 @@ package struct WarmCommand: AsyncParsableCommand {
             Terminal.show(line)
         }
         guard !lacking.isEmpty else {
+            let count = skipped.value.count
+            let scope = count == 0 ? "everything" : "everything except \(pluralize(count, "skipped module"))"
             return Terminal.show(
-                "everything can be pulled offline" + (items.isEmpty ? "" : ": \(items.stateSummary)"))
+                "\(scope) can be pulled offline" + (items.isEmpty ? "" : ": \(items.stateSummary)"))
         }
         if lacking.allSatisfy({ $0.state == .unknown }) {
             throw CommandFailure(
