@@ -40,6 +40,8 @@ class QuietSite(WanScenario):
         wan = self.wan()
         site = wan.site(more='[fleet]\ninterval = "1h"\n')
         for number in 1, 2:
+            # The first quiet period can contain the end of the previous exchange.
+            quiet_traffic(site, 2)
             self.assertEqual(quiet_traffic(site, 5).total, 0)
             wan.office.publish("site/till:stable", BUILDS[number])
             wan.office.create_rollout("till", "site/till:stable")
