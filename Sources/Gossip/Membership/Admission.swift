@@ -321,8 +321,8 @@ extension ClusterView {
         let record = certifiedRecord.record
         guard record.cluster == trust.cluster else { return .failure(.otherCluster(record.cluster)) }
         // The join time is self-reported, and anyone with the token can claim any time. A node that appears
-        // late must therefore be known to other members, which forward its record. A newcomer has nobody to ask,
-        // and so believes its seeds.
+        // late must therefore be known to other members, which forward its record. A new node knows no such
+        // member yet, so it accepts the node at a seed's address.
         if let deadline = certifiedRecord.certificate?.serial.sharedUntil,
             now > deadline.addingTimeInterval(Self.acquaintance),
             position(of: record.node) == nil, former[own.credentials.secret.tag(of: record.node)] == nil,

@@ -121,7 +121,8 @@ package struct WarmCommand: AsyncParsableCommand {
     private static func omission(
         ofModulesUnknownTo configuration: NodeConfiguration, noting skipped: Watched<Set<ModulePath>>
     ) -> @Sendable (ModulePath) -> Bool {
-        let (direct, known) = (DirectModules.patterns, configuration.privateModules)
+        let direct = DirectModules.patterns
+        let known = configuration.privateModules
         return { path in
             guard direct.matches(path), !known.matches(path) else { return false }
             if skipped.update({ $0.insert(path).inserted }) {

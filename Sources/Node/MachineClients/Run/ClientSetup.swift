@@ -93,7 +93,7 @@ package struct ClientSetup: Sendable {
     }
 
     /// systemd misses a change of a watched path and a restart of dockerd while the update runs, so this repeats until
-    /// nobody else has changed them since its start.
+    /// no other process has changed them since its start.
     private func update(from dataDirectory: String) throws -> SetupReport {
         var report = SetupReport(isDryRun: false)
         var applied: SetupFacts?
