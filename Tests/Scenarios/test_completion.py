@@ -364,3 +364,43 @@ class ClientNodes(Images, ClientNodeScenario):
             self.assertNotIn("fetched missing parts", node.log)
         hq.stop()
         self.assert_pulls_offline(till, image)
+
+    def check_pull_from_own_store(self, till, image):
+        member = self.members[0]
+        self.pull(till, image, BASE, layer("top"))
+        self.wait_until_whole(member, image)
+        time.sleep(SETTLING)
+        self.assertTrue(any(data_directory(till).glob(f"store/blobs/*/*/{digest_of(layer('top'))[7:]}")))
+        member.command("rm", "registry.test/app:1")
+        self.inspect(till, image)
+        time.sleep(SETTLING)
+        self.assertEqual(member.command("warm", "--check", "registry.test/app:1", check=False).returncode, 1)
+        self.pull(till, image, layer("top"))
+        wait_until(lambda: member.command("warm", "--check", "registry.test/app:1", check=False).returncode == 0, "the site has the image again")
+
+    def test_a_site_gets_an_image_back_that_a_client_node_serves_from_its_own_store(self):
+        till = self.till(self.seed_list_site(1, table := self.start_registry()), more=table)
+        image = self.publish("app", BASE, layer("top"))
+        self.check_pull_from_own_store(till, image)
+        self.registry.down = True
+        Docker29.direct(self.members[0].url).pull("registry.test/app", "1")
+
+    def test_an_enrolled_site_gets_such_an_image_back_too(self):
+        hq = self.head_office(self.start_registry())
+        till = self.till(self.enrolled_site())
+        image = self.publish("app", BASE, layer("top"))
+        self.check_pull_from_own_store(till, image)
+        self.assertEqual(self.downloads(digest_of(BASE)), 1)
+        self.assertNotIn("fetched missing parts", hq.log + till.log)
+
+    def test_a_pull_away_from_the_site_is_not_reported_later(self):
+        till = self.till(self.seed_list_site(1, table := self.start_registry()), more=table)
+        image, member = self.publish("app", BASE, top := layer("top")), self.members[0]
+        member.stop()
+        self.pull(till, image, BASE, top)
+        time.sleep(SETTLING)
+        member.start()
+        self.pull(till, other := self.publish("other", layer(1), layer(2)), layer(1))
+        self.wait_until_whole(member, other)
+        self.assertNotIn("registry.test/app", member.command("ls").stdout)
+        self.assertEqual(self.downloads(image.own.digest), 1)

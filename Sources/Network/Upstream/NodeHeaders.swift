@@ -14,6 +14,8 @@ package enum NodeHeaders {
     package static let tagTime = "Edgenode-Tag-Time"
     /// Marks a request as a `CurrentLookup`.
     package static let current = "Edgenode-Current"
+    /// Sent by a client node with a request for the manifest of an image that one of its clients has pulled.
+    package static let pulled = "Edgenode-Pulled"
     /// Sent by the local proxy with go's requests, for which it chooses the next source itself.
     package static let relay = "Edgenode-Relay"
     /// Identifies the proxy that generated an error, as opposed to the origin server (RFC 9209).

@@ -23,6 +23,10 @@ extension PullTracker {
         let rights = PullRights(
             includesPrivate: admitted.admission.includesPrivate, credential: admitted.credential)
         noteManifest(digest, of: key, rights: rights)
+        if admitted.request.headers[NodeHeaders.pulled] != nil {
+            noteReport(of: digest, by: key)
+            response.reuse = nil
+        }
         response.reuse = response.reuse.map {
             ManifestReuse($0, tracker: self, repository: key.repository, digest: digest, rights: rights)
         }

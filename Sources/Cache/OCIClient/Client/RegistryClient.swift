@@ -158,6 +158,15 @@ public final class RegistryClient: RegistrySource {
         }
     }
 
+    /// Tells a client node's site that a client has pulled the image with this manifest. It never contacts the registry.
+    package func reportPull(of manifest: Digest, in repository: Repository) async throws(UpstreamFailure) {
+        let connection = try connection(repository)
+        var request = Self.ask(.manifest, .digest(manifest), repository, [])
+        request.headers[NodeHeaders.pulled] = "yes"
+        let parents = connection.endpoints.filter(\.upstream.isParent)
+        _ = try await connection.send(request, nil, at: parents).0.body.whole()
+    }
+
     // MARK: RegistrySource
 
     public func isAsked(_ registry: RegistryHost) -> Bool {

@@ -34,6 +34,7 @@ package struct UpstreamRegistryRequest: Sendable {
     package var page: UpstreamURL?
     /// Makes the request a long poll with this timeout.
     var longPoll: Duration?
+    var headers: [String: String] = [:]
 
     package var path: String { "/v2/\(repository)/\(resource)" }
 
@@ -95,6 +96,7 @@ package struct UpstreamRegistryRequest: Sendable {
             url.naming(namespace), limit: limit, span: span, accept: accept,
             method: change.map { .change($0) } ?? (kind == .head ? .head : .get), authorization: .none)
         request.expected = digest
+        request.ownHeaders = headers
         request.longPoll = longPoll
         request.timeout = longPoll
         // An upload location at another origin is trusted no more than a redirect target.

@@ -75,17 +75,40 @@ package final class ImageCompleter: Sendable {
         await load()
         await withDiscardingTaskGroup { group in
             for _ in 0..<Self.workers { group.addTask { await self.work(environment) } }
-            while !Task.isCancelled {
-                let seen = pulls.changes.value
-                let delay = await examinePulls(environment, isFinal: false)
-                _ = try? await pulls.changes.wait(within: delay) { $0 != seen }
-            }
+            await watchPulls { await examinePulls(environment, isFinal: false) }
         }
         // The node may be stopping right after a pull. A new task is not canceled.
         _ = await Task { await examinePulls(environment, isFinal: true) }.value
     }
 
+    /// Passes each pulled image to `report` instead of completing it, until the task is canceled.
+    package func run(reporting report: (PulledImage) async -> Void) async {
+        await watchPulls {
+            let (quiet, delay) = pulls.takeQuietPulls(isFinal: false)
+            for (key, pull) in quiet {
+                for image in await settle(pull, of: key).pulled { await report(image) }
+            }
+            return delay
+        }
+    }
+
     // MARK: pulls
+
+    /// - Parameter examine: returns the delay until its next call, or nil if there are no pulls.
+    private func watchPulls(_ examine: () async -> Duration?) async {
+        while !Task.isCancelled {
+            let seen = pulls.changes.value
+            let delay = await examine()
+            _ = try? await pulls.changes.wait(within: delay) { $0 != seen }
+        }
+    }
+
+    private func settle(_ pull: ObservedPull, of key: PullTracker.Key) async -> ObservedPull.Outcome {
+        let documents = await StoreUse.unrecorded { await self.documents(of: pull, in: key.repository) }
+        let (outcome, settled) = pull.outcome(documents, preferring: platform)
+        pulls.forget(settled, of: key)
+        return outcome
+    }
 
     /// Queues the images of the pulls that have ended.
     /// - Returns: the delay until the next call, or nil if there are no pulls.
@@ -101,9 +124,7 @@ package final class ImageCompleter: Sendable {
     }
 
     private func examine(_ pull: ObservedPull, of key: PullTracker.Key, _ environment: Environment) async {
-        let documents = await StoreUse.unrecorded { await self.documents(of: pull, in: key.repository) }
-        let (outcome, settled) = pull.outcome(documents, preferring: platform)
-        pulls.forget(settled, of: key)
+        let outcome = await settle(pull, of: key)
         queue.update { $0.withdraw(outcome.abandoned, of: key) }
         for image in outcome.pulled {
             let attempt = CompletionAttempt(image, store: store, environment: environment, logger: logger)

@@ -29,6 +29,8 @@ package struct ObservedPull: Sendable {
         let first: Int
         var last: Int
         var rights: PullRights
+        /// Whether a client node has reported a pull of this image, which has not been examined yet.
+        var isReported = false
     }
 
     private struct RequestedBlob {
@@ -84,6 +86,9 @@ package struct ObservedPull: Sendable {
         manifests[digest] = FetchedManifest(first: events, last: events, rights: rights)
     }
 
+    /// Notes that the image of a requested manifest was pulled, even if none of its layers is requested here.
+    package mutating func noteReport(of manifest: Digest) { manifests[manifest]?.isReported = true }
+
     /// - Parameter delivery: nil if the client has received nothing that can be placed in the blob.
     package mutating func noteBlob(_ digest: Digest, _ delivery: Delivery?) {
         let known = blobs[digest]
@@ -106,7 +111,7 @@ package struct ObservedPull: Sendable {
     /// Decides which images were pulled. Each whole layer is attributed to one image: the one that explains most of
     /// the received blobs, and among equals a requested one, one for `platform`, and then the most recent.
     /// - Parameter documents: the content of the requested manifests, and of the entries of those that are indexes.
-    /// - Returns: also the blobs of the pulled images, which `forget` must remove so that they count for no later image.
+    /// - Returns: also the blobs and reports of the pulled images, which `forget` must remove so that they count only once.
     package func outcome(_ documents: [Digest: Manifest], preferring platform: Platform) -> (
         Outcome, settled: Set<Digest>
     ) {
@@ -114,6 +119,7 @@ package struct ObservedPull: Sendable {
         var attributed: Set<Digest> = []
         var settled: Set<Digest> = []
         var candidates = candidates(documents, preferring: platform)
+        let reported = candidates.filter { $0.isRequested && $0.fetched.isReported }.map(\.image)
         while !isIncomplete {
             let scored = candidates.map { ($0, received(of: $0, excluding: attributed)) }.filter { _, blobs in
                 blobs.contains { MediaType.isLayer($0.mediaType) }
@@ -125,14 +131,19 @@ package struct ObservedPull: Sendable {
             outcome.pulled.append(best.image)
             settled.formUnion(received.map(\.digest))
         }
-        for (digest, manifest) in documents where hasUnfinishedLayer(manifest) {
+        outcome.pulled += reported.filter { !outcome.pulled.contains($0) }
+        settled.formUnion(reported.map(\.manifest))
+        for (digest, manifest) in documents where hasUnfinishedLayer(manifest) && !settled.contains(digest) {
             outcome.abandoned.insert(digest)
         }
         return (outcome, settled)
     }
 
     package mutating func forget(_ settled: Set<Digest>) {
-        for digest in settled { blobs[digest] = nil }
+        for digest in settled {
+            blobs[digest] = nil
+            manifests[digest]?.isReported = false
+        }
     }
 
     private static func rank(_ a: (Candidate, [Descriptor]), _ b: (Candidate, [Descriptor])) -> Bool {

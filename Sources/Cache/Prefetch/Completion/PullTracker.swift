@@ -68,6 +68,15 @@ package final class PullTracker: Sendable {
         if isFirst { changes.update { $0 += 1 } }
     }
 
+    /// Notes a client node's report of a pull. `noteManifest` must precede it.
+    package func noteReport(of manifest: Digest, by key: Key) {
+        state.withLock { state in
+            state.entries[key]?.pull.noteReport(of: manifest)
+            state.entries[key]?.hasNews = true
+        }
+        changes.update { $0 += 1 }
+    }
+
     /// Notes that the node begins to answer a request for a blob.
     /// - Returns: false if the client has requested no manifest. Otherwise, `noteBlob` must follow.
     package func beginTransfer(of key: Key) -> Bool {

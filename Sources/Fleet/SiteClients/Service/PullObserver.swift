@@ -139,7 +139,9 @@ package struct PullObserver: Responder {
     /// - Parameter response: nil if the client has given up.
     private func noteFailure(of request: Request, response: Response?) {
         let status = response?.status.code ?? 504
-        guard request.target.utf8.count <= 512, let client = client(of: request),
+        // A client node's report follows a pull that has succeeded.
+        guard request.headers[NodeHeaders.pulled] == nil, request.target.utf8.count <= 512,
+            let client = client(of: request),
             let failure = PullFailure(request, status: status)
         else { return }
         let cause = failure.cause(in: response)

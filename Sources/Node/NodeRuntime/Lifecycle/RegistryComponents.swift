@@ -77,7 +77,7 @@ package struct RegistryComponents: Sendable {
             settings: settings, audit: persistent.audit, failures: persistent.failures,
             deltas: persistent.deltas,
             host: persistent.host?.imageHost(source: client, settings: settings, logger: logger),
-            pulls: configuration.completesImages ? persistent.completer.pulls : nil,
+            pulls: configuration.observesPulls ? persistent.completer.pulls : nil,
             tags: persistent.releasedTags,
             logger: logger)
         coordinator.store.keepPinnedImagesWhole()

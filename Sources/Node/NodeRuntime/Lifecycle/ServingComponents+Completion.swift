@@ -5,9 +5,15 @@ import Prefetch
 import ProxyFront
 
 extension ServingComponents {
-    /// Completes the images that clients pull, until the task is canceled.
+    /// Completes the images that clients pull, until the task is canceled. A client node leaves that to its site.
     func completeImages(_ completer: ImageCompleter, zone: ZoneComponents?) async {
-        guard configuration.completesImages else { return }
+        guard !configuration.mode.isClientNode else {
+            // A report is not repeated, so that the site does not fetch what a laptop has pulled elsewhere.
+            return await completer.run {
+                try? await registry.client.reportPull(of: $0.manifest, in: $0.repository)
+            }
+        }
+        guard configuration.registry.completesImages else { return }
         let environment = ImageCompleter.Environment(
             content: { [content] rights in
                 var content = content
@@ -26,6 +32,5 @@ extension ServingComponents {
 }
 
 extension NodeConfiguration {
-    /// A client node leaves completion to its site, which sees its pulls as those of a client.
-    var completesImages: Bool { registry.completesImages && !mode.isClientNode }
+    var observesPulls: Bool { registry.completesImages || mode.isClientNode }
 }
