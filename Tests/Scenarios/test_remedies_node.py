@@ -11,6 +11,7 @@ from remedies import (
     RemedyScenario,
     apply_as_told,
     named,
+    remedies,
     remedy,
     set_key,
     wait_until_cleared,
@@ -42,8 +43,14 @@ class Store(RemedyScenario):
         self.large("pinned", 50 * MIB)
         image = self.large("app", 16 * MIB)
         node.command("warm", "--pin", "r.test/pinned:1")
-        self.assertTrue(self.serves(node, "r.test/app", "1", image))
-        text = remedy(node, "store_not_writable")
+
+        def printed():
+            """Each round of the store's maintenance clears the problem, because the disk itself accepts writes."""
+            self.assertTrue(self.serves(node, "r.test/app", "1", image))
+            lines = remedies(node, "store_not_writable")
+            return lines and lines[0] in node.command("status", check=False).stdout and lines[0]
+
+        text = wait_until(printed, "the node prints store_not_writable")
         set_key(node, named(text, r"raise (\w+\.\w+)"), "128 MiB")
         apply_as_told(node, text)
         wait_until_cleared(node, "store_not_writable")
