@@ -331,8 +331,8 @@ class FSGroup(IdentityScenario):
 
     def assert_private(self, node):
         shared = [str(path.relative_to(data(node))) for path in data(node).rglob("*") if path.stat().st_mode & 0o2077]
-        # The store's directory keeps the group from the content in it.
-        self.assertEqual([name for name in shared if not name.startswith(("store/", "deltas/", "git/"))], [])
+        # The store's directory keeps the group from the content in it, and its marker file is empty.
+        self.assertEqual([name for name in shared if not name.startswith(("store/", "deltas/", "git/", "store-shares-disk"))], [])
 
     def test_a_head_office_and_a_site_restart_on_their_volumes(self):
         hq = self.head_office()
