@@ -20,6 +20,7 @@ def save_states(fleet):
     for name, machine in fleet.machines.items():
         with contextlib.suppress(PullFailure):
             (fleet.folder / f"{name}.status.json").write_text(json.dumps(machine.status(), indent=1))
+        (fleet.folder / f"{name}.contents").write_text(machine.command("ls", "--site", check=False).stdout)
         subprocess.run(["cp", "-r", machine.data / "fleet", fleet.folder / f"{name}.fleet"], check=False, capture_output=True)
         if machine.has_runner:
             (fleet.folder / f"{name}.runs").write_text("".join(f"{run}\n" for run in machine.runs()))

@@ -55,6 +55,8 @@ class Actions:
         self.images = {}
         self.tagged = {}
         self.bad_builds = set()
+        # The site and the file of each layer that was damaged.
+        self.damaged = []
         # The highest ID of a revision, which is a time in seconds.
         self.last_id = 0
 
@@ -94,6 +96,7 @@ class Actions:
         if not files:
             return "the node has no layer"
         file = files[layer % len(files)]
+        self.damaged.append((NODES[node], file))
         with suppress(FileNotFoundError), file.open("r+b") as content:
             content.seek(LAYER_SIZE // 2)
             byte = content.read(1)[0]

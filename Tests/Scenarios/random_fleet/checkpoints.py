@@ -180,6 +180,9 @@ class Checkpoint:
             # Three turns of the window take three days.
             if any(run.status == POSTPONED for runner in runners_of(name) for run in self.fleet.machines[runner].runs()[-1:]):
                 true = true | {"rollout_postponed"}
+            # A damaged layer is not fetched again once its image has left the site's rollouts.
+            if any(owner == name and not file.exists() for owner, file in self.actions.damaged):
+                true = true | {"content_unavailable_offline"}
             false = [one for one in found if one["code"] not in true and not one["code"].startswith(PAST_PROBLEMS)]
             expect(not false, f"{name} has the problems {false}")
             if states & {"failed", "rolled_back"}:
