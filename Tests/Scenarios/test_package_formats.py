@@ -103,6 +103,7 @@ class Formats(unittest.TestCase):
         self.office = self.machine("hq", self.wan)
         if KINDS[0] == "rpm":
             provide_rpm(self.office)
+        start_docker_hub(self.office)
         self.install(self.office, KINDS[0], self.packages[KINDS[0]])
         self.office.run("edgenode setup --name hq.corp.example --site-scope rollouts")
         self.key = create_key(self.office)
@@ -158,6 +159,8 @@ class Formats(unittest.TestCase):
             edgenode import --as site/app:1 app.tar
             edgenode rollout create app --from site/app:1 --to shop-{self.kind} && edgenode rollout wait app --timeout 4m""")
         wait_until(lambda: "hq.corp.example" in node.run("ls /etc/docker/certs.d"), "docker learns of the head office's registry")
+        # The join has given the machine a new CA, so dockerd must restart.
+        node.run("edgenode clients configure")
         self.pull_offline()
 
     def pull_offline(self):
