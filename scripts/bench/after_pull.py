@@ -43,10 +43,15 @@ def inflation_seconds(layers: Sequence[Path]) -> float:
     return time.process_time() - start
 
 
-def measure(bench: Any, origin: Origin, result: Result) -> None:
+def download_layers(bench: Any) -> list[Path]:
+    """Needs the machine's own network."""
+    layers = Layers(Path(bench.root))
+    return [layers.compressed(layers.tars(pair)[0]) for pair in bench.choose(PAIRS, PAIRS[2:])]
+
+
+def measure(bench: Any, origin: Origin, files: list[Path], result: Result) -> None:
     bench.say("the work after a pull")
-    layers, rounds = Layers(Path(bench.root)), bench.choose(ROUNDS, 1)
-    files = [layers.compressed(layers.tars(pair)[0]) for pair in bench.choose(PAIRS, PAIRS[2:])]
+    rounds = bench.choose(ROUNDS, 1)
     image = origin.publish_gzip(files)
     size = size_of(image)
     member = origin.new_node()

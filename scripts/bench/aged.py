@@ -36,8 +36,12 @@ SCRUB_DELAY = 6
 
 
 def measure(bench: Any) -> Result:
+    layers = Layers(Path(bench.root))
+    # The download needs the machine's own network.
+    tar = layers.tars(bench.choose(HELD_OUT[3], HELD_OUT[2]))[0]
+    files = [rebuild(tar, number, layers.go_gzip(), Path(bench.folder, f"build-{number}")) for number in range(BUILDS)]
     with private_network():
-        section = AgedLayers(bench)
+        section = AgedLayers(bench, files)
         section.measure_pinned()
         template = section.deduplicated_store()
         section.measure_idle(template)
@@ -69,12 +73,9 @@ def advance_store_clock(node: Node, days: int) -> None:
 
 
 class AgedLayers:
-    def __init__(self, bench: Any) -> None:
+    def __init__(self, bench: Any, files: list[Path]) -> None:
         self.bench, self.rounds, self.result = bench, bench.choose(ROUNDS, 1), Result()
         self.ratios, self.origin = self.result.table("ratio", "ratio"), Origin(Path(bench.folder))
-        layers = Layers(Path(bench.root))
-        tar = layers.tars(bench.choose(HELD_OUT[3], HELD_OUT[2]))[0]
-        files = [rebuild(tar, number, layers.go_gzip(), Path(bench.folder, f"build-{number}")) for number in range(BUILDS)]
         self.images = [self.origin.publish_gzip([file]) for file in files]
 
     def filled_node(self) -> Node:

@@ -41,10 +41,11 @@ Sample = dict[str, float]
 
 def measure(bench: Any) -> Result:
     result = Result()
+    files = after_pull.download_layers(bench)
     with private_network():
         origin = Origin(Path(bench.folder))
         NeighborPulls(bench, origin).measure(result)
-        after_pull.measure(bench, origin, result)
+        after_pull.measure(bench, origin, files, result)
     return result
 
 
