@@ -11,7 +11,7 @@ import zipfile
 
 from buckets import S3Server
 from dates import SHIFT
-from harness import wait_until
+from harness import freeze, wait_until
 from hosted_images import APP, DeletionScenario, hosted
 from requirements import needs_tools
 from upstreams import Image, Server, module_zip
@@ -65,7 +65,7 @@ def is_on_disk(node, image):
 
 @contextlib.contextmanager
 def paused(node):
-    node.process.send_signal(signal.SIGSTOP)
+    freeze(node.process)
     try:
         yield
     finally:

@@ -5,10 +5,12 @@ import hashlib
 import http.client
 import os
 import re
+import signal
 import subprocess
 import tempfile
 import time
 from collections import namedtuple
+from contextlib import suppress
 from pathlib import Path
 
 from crashes import REPORTING, WatchedProcess
@@ -42,6 +44,17 @@ def poll(condition, seconds):
             return False
         # A condition that runs a command would otherwise take the CPU from the nodes that it waits for.
         time.sleep(min(0.4, max(0.05, 2 * (now - start))))
+
+
+def freeze(process):
+    """Stops a process, and waits for all of its threads. On a busy machine they can answer a request after SIGSTOP."""
+
+    def has_stopped():
+        with suppress(OSError):
+            return all(re.search(r"\nState:\s+[TZ]", path.read_text()) for path in Path(f"/proc/{process.pid}").glob("task/*/status"))
+
+    process.send_signal(signal.SIGSTOP)
+    wait_until(has_stopped, "all threads have stopped")
 
 
 def basic(user, password):

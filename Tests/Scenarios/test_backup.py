@@ -14,7 +14,7 @@ from pathlib import Path
 
 from cluster import ClusterScenario, alive_peers
 from dates import at_date_of
-from harness import PROGRAM, ROOT, basic, token, token_table, wait_until
+from harness import PROGRAM, ROOT, basic, freeze, token, token_table, wait_until
 from upstreams import Image, Index, Registry, descriptor, digest_of, module_zip
 
 CI, APP, LIB = token("ci"), "site/app", "corp.test/lib"
@@ -250,7 +250,7 @@ class OneNode(BackupScenario):
                 try:
                     while process.poll() is None and len(list(blobs.iterdir())) == known:
                         pass
-                    process.send_signal(signal.SIGSTOP)
+                    freeze(process)
                     for image in images:
                         self.delete(node, image)
                     node.command("gc", "--purge")

@@ -28,7 +28,7 @@ from bucket_nodes import (
 )
 from buckets import Relay
 from cluster import status
-from harness import wait_until
+from harness import freeze, wait_until
 from hosted_images import APP
 from requirements import needs_tools
 from upstreams import Image, Index
@@ -354,7 +354,7 @@ class PausedWriter(BucketScenario):
         with ThreadPoolExecutor(1) as pool:
             push = pool.submit(paused.push, APP, "fixed", late)
             wait_until(lambda: gateway.kept, "the node writes its segment", 20)
-            paused.process.send_signal(signal.SIGSTOP)
+            freeze(paused.process)
             try:
                 self.push(other, "fixed", winner)
                 self.assertEqual(send(), 403)

@@ -4,7 +4,6 @@ import base64
 import json
 import os
 import shutil
-import signal
 import subprocess
 
 from client_nodes import (
@@ -17,7 +16,7 @@ from client_nodes import (
 )
 from cluster import status
 from dates import at_date_of
-from harness import PROGRAM, ROOT, basic, token, token_table, wait_until
+from harness import PROGRAM, ROOT, basic, freeze, token, token_table, wait_until
 from requirements import LATEST, needs_latest
 from rollouts import fleet, hours, key_of, pins, progress
 from runners import start_runner
@@ -286,7 +285,7 @@ class Slow(LinkScenario):
         start_runner(self, till)
         self.release(1)
         self.has_run(till, 1)
-        self.by_use(till)[0].process.send_signal(signal.SIGSTOP)
+        freeze(self.by_use(till)[0].process)
         self.release(2)
         self.has_run(till, 1, 2)
 

@@ -4,7 +4,6 @@ import io
 import json
 import random
 import shutil
-import signal
 import threading
 import time
 import zipfile
@@ -23,7 +22,7 @@ from client_nodes import (
 from cluster import copy_data
 from dates import at_date_of
 from full_stores import MIB, mount_disk
-from harness import ROOT, token, token_table, wait_until
+from harness import ROOT, freeze, token, token_table, wait_until
 from requirements import LATEST, needs_latest, needs_root
 from upstreams import Image, ModuleProxy, Registry, digest_of, error, module_zip
 
@@ -256,7 +255,7 @@ class SeveralMembers(Tills):
         wait_until(lambda: {f"127.0.0.1:{port}" for port in ports} <= set(enrollment(till)["addresses"]), "the till knows all members")
         # A frozen process is as silent as a machine that is switched off.
         frozen = ports.pop(member_in_use(till))
-        frozen.process.send_signal(signal.SIGSTOP)
+        freeze(frozen.process)
         pull(till, "first")
         frozen.stop()
         ports.pop(member_in_use(till)).stop()
@@ -320,7 +319,7 @@ class Outages(Tills):
         with urlopen(f"{till.url}/v2/library/large/blobs/{image.layer_digest}") as response:
             start = response.read(MIB)
             frozen = member_in_use(till)
-            next(member for member in self.members if member.port == frozen).process.send_signal(signal.SIGSTOP)
+            freeze(next(member for member in self.members if member.port == frozen).process)
             self.assertEqual(digest_of(start + response.read()), image.layer_digest)
         self.assertNotEqual(member_in_use(till), frozen)
 

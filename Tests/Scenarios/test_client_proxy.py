@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from full_stores import enter_mount_namespace
-from harness import PROGRAM, ROOT, Scenario, basic, wait_until
+from harness import PROGRAM, ROOT, Scenario, basic, freeze, wait_until
 from networks import isolate
 from requirements import needs_root
 
@@ -140,7 +140,7 @@ class Mirror(ProxyScenario):
         self.configure(address, user=NODE_USER)
         self.assertEqual(self.ask_mirror("GET", "/v2/")[0], 404)
         self.configure(address)
-        node.process.send_signal(signal.SIGSTOP)
+        freeze(node.process)
         self.assertEqual(self.ask_mirror("GET", "/v2/")[0], 404)
         node.process.send_signal(signal.SIGCONT)
         wait_until(lambda: self.ask_mirror("GET", "/v2/")[0] == 200, "the node answers again")
@@ -179,9 +179,7 @@ class HungNode(ProxyScenario):
         request = b"HEAD /v2/ HTTP/1.1\r\nHost: localhost\r\n\r\n"
         connection.sendall(request)
         self.assertIn(b" 200 ", read_head(connection))
-        node.process.send_signal(signal.SIGSTOP)
-        threads = Path(f"/proc/{node.process.pid}/task")
-        wait_until(lambda: all("(stopped)" in path.read_text() for path in threads.glob("*/status")), "all threads have stopped")
+        freeze(node.process)
         connection.sendall(request)
         self.assertEqual(read_all(connection), b"")
 

@@ -5,6 +5,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import ClusterScenario
+from harness import freeze
 from upstreams import Image, Registry
 
 
@@ -26,7 +27,7 @@ class FirstRequests(ClusterScenario):
 
     def assert_serves_at_once(self):
         """The neighbor is paused until the requests are under way, so they always come before its inventory."""
-        self.neighbor.process.send_signal(signal.SIGSTOP)
+        freeze(self.neighbor.process)
         self.restarting.start()
         with ThreadPoolExecutor() as pool:
             bodies = {file: pool.submit(self.get, self.restarting, file) for file in self.files}
@@ -45,6 +46,6 @@ class FirstRequests(ClusterScenario):
         self.assert_serves_at_once()
 
     def test_upstream_serves_if_the_neighbor_stays_silent(self):
-        self.neighbor.process.send_signal(signal.SIGSTOP)
+        freeze(self.neighbor.process)
         self.restarting.start()
         self.assertEqual({file: self.get(self.restarting, file) for file in self.files}, self.files)

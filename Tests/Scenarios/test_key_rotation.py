@@ -1,12 +1,11 @@
 """Rotating the cluster's keys, and leaving a cluster (docs/reference/clusters.md)."""
 
 import shutil
-import signal
 import threading
 
 from cluster import alive_peers, status, wait_for_states
 from dates import at_date_of
-from harness import ROOT, wait_until
+from harness import ROOT, freeze, wait_until
 from layer_updates import APP, UpdateScenario
 from ports import free_network, free_port
 from upstreams import Image
@@ -92,7 +91,7 @@ class Rotation(UpdateScenario):
         office, *others = self.start(4)
         before = root_key(office).read_bytes()
         for node in others:
-            node.process.send_signal(signal.SIGSTOP)
+            freeze(node.process)
         name = wait_until(lambda: next((peer["name"] for peer in status(office)["peers"] if peer["state"] == "suspect"), None), "a suspicion")
         self.assertRegex(office.command("cluster", "rotate", check=False).stderr, f"nothing was changed.*{name}")
         self.assertEqual(root_key(office).read_bytes(), before)

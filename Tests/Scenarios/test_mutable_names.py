@@ -1,8 +1,6 @@
 """During an outage, the nodes of a zone give the newest answer that any of them has for a name."""
 
 import json
-import os
-import signal
 import sqlite3
 import subprocess
 import time
@@ -12,7 +10,7 @@ from contextlib import closing
 from checksum_database import NAME, ChecksumDatabase
 from cluster import ClusterScenario, wait_for_states
 from dates import at_date_of
-from harness import ROOT, Node, wait_until
+from harness import ROOT, Node, freeze, wait_until
 from requirements import LATEST, needs_latest
 from upstreams import (
     INDEX,
@@ -203,7 +201,7 @@ class Faults(NameScenario):
         one.start()
         self.wait_for_peers(self.nodes)
         self.wait_for_inventories(one, two, three)
-        os.kill(three.process.pid, signal.SIGSTOP)
+        freeze(three.process)
         self.assertEqual(self.expect(one.ask("GET", f"{APP}/manifests/prod"), 200).body, NEW.manifest)
         start = time.monotonic()
         for _ in range(5):

@@ -6,7 +6,6 @@ import json
 import os
 import random
 import re
-import signal
 import sqlite3
 import time
 import urllib.request
@@ -17,7 +16,7 @@ from contextlib import closing
 from attested_images import ARCHITECTURE, AttestedImage
 from checksum_database import ChecksumDatabase, proof_paths
 from cluster import status, wait_for_states
-from harness import token, token_table, wait_until
+from harness import freeze, token, token_table, wait_until
 from requirements import IS_SOAK, LATEST, needs_latest
 from test_client_nodes import Tills
 from test_zone_eviction import MIB, ZoneScenario
@@ -155,7 +154,7 @@ class States(SiteScenario):
         self.assertGreater(reports[2]["node"]["site_traffic"]["saved_bytes"], len(BASE) // 2)
         self.assertRegex(text, r"site saved +[\d.]+ KiB of [\d.]+ KiB served by 3 nodes")
 
-        first.process.send_signal(signal.SIGSTOP)
+        freeze(first.process)
         self.assertEqual(states(third)[seen], "unknown")
         self.assertEqual(third.command("warm", "--check", seen, check=False).returncode, 69)
         first.stop()

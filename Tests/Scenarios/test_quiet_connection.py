@@ -6,7 +6,7 @@ import sys
 import time
 from functools import partial
 
-from harness import ROOT, wait_until
+from harness import ROOT, freeze, wait_until
 from rollouts import fleet, site_of
 from sites import SiteScenario
 from upstreams import Image
@@ -81,7 +81,7 @@ class QuietSite(WanScenario):
         first, second, third = sorted(site.nodes, key=key)
         for frozen in first, third:
             # The kernel of a frozen node still acknowledges every packet.
-            frozen.process.send_signal(signal.SIGSTOP)
+            freeze(frozen.process)
             self.addCleanup(frozen.process.send_signal, signal.SIGCONT)
             wait_until(lambda name=frozen.name: states(site)[name] == "offline", f"{frozen.name} is offline", 40)
             wait_until(lambda: states(site)[second.name] != "offline", "the second node is online", 20)

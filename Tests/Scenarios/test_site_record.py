@@ -5,7 +5,7 @@ import signal
 from functools import partial
 
 from client_nodes import OPEN_TO_CLIENTS, data_directory, member_in_use
-from harness import PROGRAM, wait_until
+from harness import PROGRAM, freeze, wait_until
 from requirements import V060, needs_v060
 from rollouts import FAST, hours, progress, site_of
 from runners import start_runner
@@ -110,7 +110,7 @@ class Nodes(RecordScenario):
         (node,) = self.members
         self.release_everywhere(1)
         node.stop()
-        hq.process.send_signal(signal.SIGSTOP)
+        freeze(hq.process)
         self.addCleanup(hq.process.send_signal, signal.SIGCONT)
         node.start()
         self.assertEqual(self.build_of(node), 1)

@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from client_nodes import ClientNodeScenario
 from full_stores import data_directory
-from harness import ROOT, Reply, Scenario, basic, token, token_table, wait_until
+from harness import ROOT, Reply, Scenario, basic, freeze, token, token_table, wait_until
 from networks import isolate
 from requirements import needs_root
 from rollouts import site_of
@@ -201,7 +201,7 @@ class Member(Site):
 class Outages(Site):
     def test_a_hanging_head_office_and_a_removed_site_stop_no_pull(self):
         docker = self.open_shop()
-        self.hq.process.send_signal(signal.SIGSTOP)
+        freeze(self.hq.process)
         self.assert_pulls(docker, "vendor/agent:1", LOGIN)
         self.assert_unasked(lambda: self.assert_pulls(docker, "pos:1"))
         self.hq.process.send_signal(signal.SIGCONT)

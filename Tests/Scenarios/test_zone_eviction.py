@@ -2,7 +2,6 @@
 
 import io
 import random
-import signal
 import socket
 import time
 import urllib.request
@@ -11,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from checksum_database import ChecksumDatabase
 from cluster import ClusterScenario, status
-from harness import wait_until
+from harness import freeze, wait_until
 from upstreams import Image, Registry, Server, error
 
 MIB = 1 << 20
@@ -67,9 +66,6 @@ class ZoneScenario(ClusterScenario):
         self.registry.down = True
         return [item for item in images if self.pull(node, item)]
 
-    def freeze(self, node):
-        node.process.send_signal(signal.SIGSTOP)
-
 
 class Duplicates(ZoneScenario):
     def test_an_only_copy_outlasts_newer_duplicates(self):
@@ -97,7 +93,7 @@ class Duplicates(ZoneScenario):
         for seed in range(5):
             self.assertTrue(self.pull(others[0], image(seed)) and self.pull(first, image(seed)))
         for node in others:
-            self.freeze(node)
+            freeze(node.process)
         # Only the layer is requested, because each request for new content also waits for a lease.
         item = image("new", 4 * MIB)
         self.registry.add("public/new", "v1", item)
@@ -192,7 +188,7 @@ class FullNode(ZoneScenario):
     def test_a_neighbor_that_hangs_does_not_fail_the_download(self):
         full, other = self.zone(2, 128)
         item = image("large", 20 * MIB)
-        self.registry.hook = lambda request: self.freeze(other) if item.layer_digest in request.path else None
+        self.registry.hook = lambda request: freeze(other.process) if item.layer_digest in request.path else None
         start = time.monotonic()
         self.assertTrue(self.pull(full, item))
         self.assertLess(time.monotonic() - start, 10)

@@ -7,7 +7,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import wait_until
+from harness import freeze, wait_until
 
 from .client import Client, now
 from .expiry import Contest
@@ -233,7 +233,7 @@ class Injector:
     def pause(self, node, kind="pause"):
         with self.recorded(kind, [node]):
             node.is_running = False
-            node.process.send_signal(signal.SIGSTOP)
+            freeze(node.process)
             yield
             node.process.send_signal(signal.SIGCONT)
             node.is_running = True

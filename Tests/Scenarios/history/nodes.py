@@ -12,11 +12,10 @@ import struct
 import subprocess
 import tempfile
 import threading
-from pathlib import Path
 
 from buckets import S3Server
 from crashes import REPORTING
-from harness import PROGRAM, ROOT, wait_until
+from harness import PROGRAM, ROOT, freeze
 
 from .records import BUILDS, KEEP_LAST
 
@@ -134,13 +133,7 @@ class Node:
 
     def take_snapshot(self):
         """Copies the data directory of a running node at one instant, as a hypervisor does."""
-
-        def is_stopped():
-            with contextlib.suppress(OSError):
-                return all(") T " in path.read_text() for path in Path(f"/proc/{self.process.pid}").glob("task/*/stat"))
-
-        self.process.send_signal(signal.SIGSTOP)
-        wait_until(is_stopped, f"{self.name} stops")
+        freeze(self.process)
         run("cp", "-a", self.data, f"/run/{self.name}.snapshot")
         self.process.send_signal(signal.SIGCONT)
 
