@@ -10,6 +10,7 @@ import tempfile
 import time
 import unittest
 from pathlib import Path
+from unittest import mock
 
 import upgrades
 from harness import ROOT, wait_until
@@ -74,8 +75,9 @@ class Unattended(unittest.TestCase):
             "etc/cloud/cloud.cfg.d/network.cfg": "network: {config: disabled}\n",
         }
         node = self.boot("shop-pi", shop, seed, "cloud-root")
-        node.run = None
-        self.addCleanup(lambda: print(Machine.run(node, "journalctl -u edgenode -n 40", check=False), flush=True))
+        # No step may run a command on the node. The cleanups read its journal.
+        self.addCleanup(lambda: print(node.run("journalctl -u edgenode -n 40", check=False), flush=True))
+        self.enterContext(mock.patch.object(node, "run", None))
         wait_until(lambda: path_on(node, "/etc/docker/edgenode-proxy.env").exists() and not path_on(node, "/etc/edgenode/join.token").exists(), "the node enrolls", 280)
         (name,) = set(self.states()) - known
         till = self.boot("till", shop)
