@@ -57,14 +57,12 @@ SCENARIOS = {
     "login": ["test_identity_login.Revocation.test_the_first_formats_open"],
     "login-2": ["test_identity_uncertain.Sessions.test_the_second_formats_open"],
     "login-proofs": ["test_containerd_logins.Files.test_proofs_are_private_limited_to_their_registry_and_removed"],
-    "machine-clients": ["test_machine_clients.Files.test_the_released_formats_open"],
     "module-fallback": ["test_private_modules.PrintedSettings.test_the_first_format_of_unpublished_patterns_is_read"],
     "member-histories": ["test_discovery.Departed.test_the_stored_histories_apply"],
     "machine-route": ["test_machine_route.OwnMachine.test_the_released_formats_open"],
     "member-trust": ["test_client_trust_formats.Stored.test_the_ledger_connects_a_client_node_to_a_member_that_it_has_never_met"],
     "name-records": ["test_mutable_names.Tags.test_the_released_record_is_read"],
     "other-zone-bytes": ["test_wan_usage.StoredReports.test_a_report_has_the_content_for_other_zones"],
-    "outage-hosts": ["test_hosts_entries.Files.test_reformatted_lines_are_removed_and_the_file_keeps_its_attributes"],
     "partial-offer": ["test_partials.Offers.test_the_stored_offer_is_served"],
     "platform-claims": ["test_guests.Platforms.test_the_stored_claims_apply"],
     "platforms": ["test_stock.Stocking.test_the_released_formats_open"],
@@ -103,6 +101,8 @@ SCENARIOS = {
 }
 # The fixtures that the class Fixtures opens itself, because only Swift tests do so on amd64.
 OPENED_HERE = {*STORES, "distributed-settings", "inventory-fields", "layer-delta-2", "site-clients"}
+# The fixtures that test_arm64_machine.py opens.
+OPENED_ON_MACHINE = {"machine-clients", "outage-hosts"}
 # Messages of a past conversation, which no running node accepts, and files that only shell scripts read.
 NOT_OPENED = {"delta-no-memory", "delta-status", "diagnostics", "long-poll", "module-batch", "pack", "zip-delta"}
 NOT_OPENED |= {"chunk-exchange", "client-records", "client-refresh", "copy-offers", "datagram-batch", "eviction", "package-upgrade"}
@@ -112,7 +112,7 @@ NOT_OPENED |= {"chunk-messages", "delay-probe", "restart-status", "sealed-reques
 
 class Coverage(unittest.TestCase):
     def test_every_fixture_is_listed_for_arm64(self) -> None:
-        listed = {name for names in SCENARIOS for name in names.split(" and ")} | OPENED_HERE | NOT_OPENED
+        listed = {name for names in SCENARIOS for name in names.split(" and ")} | OPENED_HERE | OPENED_ON_MACHINE | NOT_OPENED
         self.assertEqual({path.name for path in RELEASES.iterdir() if path.is_dir()}, listed)
 
 

@@ -4,6 +4,7 @@ import hashlib
 import json
 import os
 import random
+import shutil
 import subprocess
 import tarfile
 import tempfile
@@ -14,6 +15,7 @@ from harness import ROOT
 
 PROGRAM = Path(os.environ.get("EDGENODE_ARM64", ROOT / ".build-arm64/release/edgenode"))
 CACHE = ROOT / ".cache/arm64"
+RELEASES = ROOT / "Tests/Data/releases"
 BLOB = random.Random(1).randbytes(3_000_001)
 DIGEST = hashlib.sha256(BLOB).hexdigest()
 
@@ -50,6 +52,14 @@ mkdir image/proc image/dev
 mount -t proc proc image/proc
 mount --bind /dev image/dev
 echo "image has $(chroot --userspec 65532:65532 image /usr/bin/edgenode version)"
+# The fixtures that qemu-user cannot open, because the program starts itself as another user, or needs systemd.
+edgenode clients restore --root /test/clients
+checksums() {{ (cd "$1" && find . -type f | sort | xargs sha256sum); }}
+[ "$(checksums clients)" = "$(checksums restored)" ]
+install -D outage-hosts/settings.json /etc/edgenode/proxy/settings.json
+install -D outage-hosts/addresses.json /var/lib/edgenode-hosts/addresses.json
+systemctl start edgenode-hosts
+echo "hosts has $(tail -n 1 /etc/hosts)"
 echo "restarts $(systemctl show --value --property NRestarts edgenode)"
 """
 
@@ -68,7 +78,12 @@ class Machine(unittest.TestCase):
             with tarfile.open(fileobj=archive.extractfile(manifest["Layers"][0])) as layer:
                 layer.extractall(test / "image")
         (test / "blob").write_bytes(BLOB)
+        with tarfile.open(RELEASES / "machine-clients/root.tar.gz") as archive:
+            archive.extractall(test / "clients")
+        shutil.copytree(RELEASES / "outage-hosts", test / "outage-hosts")
+        restored = json.loads((RELEASES / "machine-clients/restored.json").read_text())
         files = {
+            **{f"test/restored/{name}": content for name, content in restored.items()},
             "init": INIT,
             "etc/hosts": "127.0.0.1 localhost\n",
             "etc/machine-id": "1" * 32 + "\n",
@@ -97,5 +112,5 @@ class Machine(unittest.TestCase):
         console = subprocess.run(
             qemu, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, errors="replace", timeout=1200, check=True
         ).stdout
-        for line in ("page size 16384, glibc 2.36", f"pulled {DIGEST}", "image has edgenode ", "restarts 0"):
+        for line in ("page size 16384, glibc 2.36", f"pulled {DIGEST}", "image has edgenode ", "hosts has 192.0.2.1 docker.io", "restarts 0"):
             self.assertTrue(f"\n{line}" in console, f"{line!r} is missing from the console:\n{console}")
