@@ -231,6 +231,7 @@ class States(SiteScenario):
     def test_an_older_neighbor_makes_unknown_what_the_others_lack(self):
         first, second, older = self.site(64, 64, 64, tables="")
         older.program = LATEST
+        older.write("cluster.toml", (older.folder / "cluster.toml").read_text().replace("copies = 2\n", ""))
         restart(older)
         for name in "r.test/whole:1", "r.test/seen:1":
             self.publish_image(name, name)
