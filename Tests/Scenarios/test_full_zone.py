@@ -120,7 +120,8 @@ class Limits(FullZone):
         self.wait_for_copies(nodes, wanted)
 
     def test_a_full_node_passes_on_a_layer_that_it_has_evicted_as_surplus(self):
-        full, other = self.zone(8, 64, copies=1)
+        # This store is overrun within a second of the first pulls, so their completion would fetch and evict layers too.
+        full, other = self.zone(8, 64, copies=1, tables="[registry]\ncomplete_images = false\n")
         popular = image("popular", 2 * MIB)
         self.store(other, popular)
         self.store(full, popular)
