@@ -2,8 +2,10 @@
 
 import json
 import re
+from collections import Counter
 
 from aged_stores import AgedStores
+from attested_images import ARCHITECTURE
 from chapters import Chapter
 from harness import wait_until
 from internet import FILE_SIZE
@@ -231,7 +233,7 @@ class ClusterOf050(SeedListCluster):
             self.assert_survives_each_loss()
         self.site.restore_link()
         puller.wait_for_pull()
-        self.assert_nothing_crossed(downloads, received)
+        self.assert_nothing_crossed(downloads + self.attestations(), received)
 
         # The first node has the root key, and returns with an empty cache.
         change_package(self, first, self.package, REFERENCE, "Go back after a migration")
@@ -248,6 +250,14 @@ class ClusterOf050(SeedListCluster):
         self.assert_nothing_crossed(downloads, received)
 
         self.assert_new_image_crosses_once([second, third, first])
+
+    def attestations(self):
+        """Counts one download for each part of the images' attestations. Release 0.5.0 has cached none, and the upgraded nodes add them."""
+        paths = Counter()
+        for reference, image in self.images.items():
+            repository, attestation = f"/v2/library/{reference.partition(':')[0]}", image.attestations[ARCHITECTURE]
+            paths.update([f"{repository}/manifests/{attestation.digest}", *(f"{repository}/blobs/{digest}" for digest in attestation.blobs)])
+        return paths
 
     def assert_nothing_crossed(self, downloads, received):
         """The arguments are earlier readings of the upstream's and the link's counters."""
