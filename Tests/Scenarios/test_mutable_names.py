@@ -118,6 +118,20 @@ class Tags(NameScenario):
         for node in one, three, two:
             self.assertEqual(self.pull(node), OLD.digest)
 
+    def test_dates_show_a_rollback_that_a_node_has_missed(self):
+        one, two = self.zone(2)
+        self.release(OLD, one)
+        self.release(NEW, one)
+        self.shut_down(one)
+        self.release(OLD, two)
+        self.shut_down(two)
+        self.cut()
+        for node in one, two:
+            self.reboot(node, clock=3600)
+        self.wait_for_peers([one, two])
+        self.wait_for_inventories(one, two)
+        self.assertEqual([self.pull(one), self.pull(two)], [OLD.digest] * 2)
+
     @at_date_of("name-records")
     def test_the_released_record_is_read(self):
         one, two = self.zone(2)
@@ -126,7 +140,8 @@ class Tags(NameScenario):
         self.release(NEW, two)
         self.shut_down(two)
         self.cut()
-        self.reboot(two)
+        # This clock makes the newer answer look older than its date says.
+        self.reboot(two, clock=3600)
         self.reboot(one)
         self.wait_for_peers([one, two])
         wait_until(lambda: "Warning" in one.ask("GET", f"{APP}/manifests/prod").headers, "the tag expires")

@@ -11,6 +11,10 @@ final class SimulatedNode {
         var isSecondHand: Bool
         /// When an upstream gave it. Only the checks read this.
         var observed: Int64
+        /// The error of the clock that dated it. Only the checks read this.
+        var dateError: Int64
+        /// Whether a wrong clock has dated it or has measured a part of its age. Only the checks read this.
+        var isMistimed: Bool
 
         /// The image. Its number is also its inventory ID.
         var image: UInt64 { record.observation.answer.rawValue }

@@ -9,7 +9,9 @@ extension SimulatedZone {
     func noteUpstreamAnswer(_ image: UInt64, for tag: Int, at node: SimulatedNode) {
         let (answer, previous) = (AnswerID(rawValue: image), node.answers[tag]?.record)
         let record = NameRecord(upstreamSaid: answer, at: node.clock(at: time), took: 20, after: previous)
-        node.answers[tag] = Answer(record: record, isSecondHand: false, observed: time)
+        node.answers[tag] = Answer(
+            record: record, isSecondHand: false, observed: time, dateError: node.clockError,
+            isMistimed: node.clockError != 0)
         pulled[tag] = image
         node.fresh.append(.tag(tag))
         guard record.isNews(after: previous) else { return }
@@ -44,15 +46,15 @@ extension SimulatedZone {
         for neighbor in neighbors(of: target) { neighbor.scans.noteChange(now: now) }
     }
 
-    /// After a rollback, an answer whose age a reboot has erased can lose against an older one. Nothing shows
-    /// afterward that their order was unknown, so it is recorded here.
+    /// An answer that a fast clock has dated looks like a later rollback once that clock is right again
+    /// (`NameOrderTests.correctedClockLooksLikeRollback`). Nothing shows that afterward, so it is recorded here.
     private func take(_ answer: Answer, for tag: Int, at node: SimulatedNode) {
-        if let own = node.answers[tag], answer.observed < own.observed,
-            observation(tag, at: node)?.maximumAge == nil
-        {
-            unordered.insert(own.image)
-        }
+        if let own = node.answers[tag], isMisdated(answer, beyond: own) { unordered.insert(own.image) }
         node.answers[tag] = answer
+    }
+
+    private func isMisdated(_ older: Answer, beyond newer: Answer) -> Bool {
+        older.observed < newer.observed && older.observed + older.dateError > newer.observed + newer.dateError
     }
 
     private func observation(_ tag: Int, at node: SimulatedNode) -> NameObservation? {
@@ -69,9 +71,10 @@ extension SimulatedZone {
             .trustedInZone, isNeighbor: true, neighborCount: nodes.count - 1)
         var (sources, statements): ([Answer], [StatementRules.Statement]) = ([], [])
         for other in others {
-            guard let answer = other.answers[tag], let observation = observation(tag, at: other),
+            guard var answer = other.answers[tag], let observation = observation(tag, at: other),
                 isCopy || !answer.isSecondHand || defect != .copiedNamesAreNotStated
             else { continue }
+            answer.isMistimed = answer.isMistimed || other.clockError != 0 || node.clockError != 0
             sources.append(answer)
             statements.append(
                 .init(observation, isTrusted: isTrusted, isNeighbor: true, isSecondHand: answer.isSecondHand))
@@ -79,14 +82,14 @@ extension SimulatedZone {
         guard let (chosen, position) = decide(statements, over: observation(tag, at: node), at: node) else {
             return nil
         }
-        var answer = Answer(
-            record: NameRecord(chosen, at: node.clock(at: time)), isSecondHand: true,
-            observed: sources[position].observed)
+        var answer = sources[position]
+        answer.record = NameRecord(chosen, at: node.clock(at: time))
+        answer.isSecondHand = true
         guard let own else { return answer }
         answer.record.note(replaces: AnswerID(rawValue: own.image))
         if answer.image == own.image {
             (answer.isSecondHand, answer.observed) = (own.isSecondHand, max(own.observed, answer.observed))
-        } else if answer.observed < own.observed, !wasRolledBack(tag) {
+        } else if answer.observed < own.observed, !wasRolledBack(tag), !isMisdated(answer, beyond: own) {
             throw .tagMovedBackward
         }
         return answer
@@ -165,8 +168,14 @@ extension SimulatedZone {
     }
 
     /// Whether reboots have erased the evidence that would order the answers for a tag. The check does not ask
-    /// the rule under test: two exact ages must suffice, and so must a history that no clock contradicts.
+    /// the rule under test: right clocks must suffice, and so must two exact ages, or a history that no clock
+    /// contradicts.
     private func isOrderUnknown(of tag: Int, among nodes: [SimulatedNode]) -> Bool {
+        guard
+            nodes.contains(where: { node in
+                node.answers[tag].map { $0.isMistimed || node.clockError != 0 } ?? false
+            })
+        else { return false }
         let observations = nodes.compactMap { observation(tag, at: $0) }
         if wasRolledBack(tag) { return !observations.allSatisfy { $0.maximumAge != nil } }
         let current = observations.filter { $0.answer.rawValue == pulled[tag] }

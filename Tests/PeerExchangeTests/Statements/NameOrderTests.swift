@@ -80,22 +80,54 @@ import Testing
         }
     }
 
-    @Test(arguments: errors, errors) func wrongClockNeverMovesNameBackward(then: Int64, now: Int64) throws {
+    @Test(arguments: errors) func steadilyWrongClockNeverMovesNameBackward(error: Int64) throws {
         for sawMove in [false, true] {
-            var early = Self.node(error: then, (Self.old, 2))
+            var early = Self.node(error: error, (Self.old, 2))
             var late = sawMove ? Self.node((Self.old, 1), (Self.new, 3)) : Self.node((Self.new, 3))
-            early.reboot(at: Self.hour, clockError: now)
+            early.reboot(at: Self.hour, clockError: error)
             #expect(try late.follows(early, at: Self.hour) == Self.new)
-            late.reboot(at: Self.hour, clockError: now)
+            late.reboot(at: Self.hour)
             #expect(try late.follows(early, at: Self.hour) == Self.new)
         }
     }
 
-    @Test func datesShowThatAnswerFromBeforeRebootIsOld() throws {
-        var off = Self.node((Self.old, 1))
-        off.reboot(at: Self.hour)
-        #expect(try off.follows(Self.node((Self.new, 30)), at: Self.hour) == Self.new)
-        #expect(try off.follows(Self.node((Self.new, 3)), at: Self.hour) == Self.old)
+    @Test(arguments: errors, errors) func clocksThatRebootsResetNeverMoveNameBackward(
+        first: Int64, second: Int64
+    )
+        throws
+    {
+        var (early, late) = (Self.node((Self.old, 2)), Self.node((Self.new, 3)))
+        early.reboot(at: Self.hour, clockError: first)
+        #expect(try late.follows(early, at: Self.hour) == Self.new)
+        late.reboot(at: Self.hour, clockError: second)
+        #expect(try late.follows(early, at: Self.hour) == Self.new)
+    }
+
+    @Test(arguments: [0, -8 * year]) func dateInTheFutureNeverWins(lateError: Int64) throws {
+        var (early, late) = (Self.node(error: 5 * Self.year, (Self.old, 2)), Self.node((Self.new, 3)))
+        early.reboot(at: Self.hour)
+        late.reboot(at: Self.hour, clockError: lateError)
+        #expect(try late.follows(early, at: Self.hour) == Self.new)
+    }
+
+    /// No rule can decide this case: the statements are the same, and the upstream's last answer differs.
+    @Test func correctedClockLooksLikeRollback() throws {
+        var fast = Self.node(error: 20 * Self.minute, (Self.old, 2))
+        var rolledBack = Self.node((Self.old, 22))
+        fast.reboot(at: Self.hour)
+        rolledBack.reboot(at: Self.hour)
+        #expect(try fast.says(Self.hour) == rolledBack.says(Self.hour))
+        let between = Self.node((Self.old, 1), (Self.new, 3))
+        #expect(try between.follows(rolledBack, at: Self.hour) == Self.old)
+    }
+
+    @Test(arguments: [(3, 0), (30, 0), (30, -epoch)] as [(Int64, Int64)])
+    func datesOrderAnswersFromBeforeReboot(minute: Int64, error: Int64) throws {
+        var (off, late) = (Self.node((Self.old, 1)), Self.node((Self.new, minute)))
+        off.reboot(at: Self.hour, clockError: error)
+        #expect(try off.follows(late, at: Self.hour) == Self.new)
+        late.reboot(at: Self.hour)
+        for node in [off, late, Node()] { #expect(try node.follows(off, late, at: Self.hour) == Self.new) }
     }
 
     @Test func noticeOrdersAnswersAfterPowerCut() throws {
@@ -124,8 +156,9 @@ import Testing
         for node in [missed, back] { #expect(try node.follows(missed, back, at: Self.hour) == Self.old) }
         missed.reboot(at: Self.hour)
         back.reboot(at: Self.hour)
-        #expect(try back.follows(missed, at: Self.hour) == Self.old)
-        #expect(try missed.follows(back, at: Self.hour) == (sawBothMoves ? Self.old : Self.new))
+        for node in [missed, back, Node()] {
+            #expect(try node.follows(missed, back, at: Self.hour) == Self.old)
+        }
     }
 
     @Test func laterConfirmationOfOwnAnswerOutranksAnswerInBetween() throws {

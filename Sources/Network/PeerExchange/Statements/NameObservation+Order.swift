@@ -4,14 +4,13 @@ extension NameObservation {
     package static let clockTolerance: Int64 = 300_000
 
     /// Returns whether this observation is known to be newer than `other`. If neither is, the order is unknown.
-    /// - Parameter heedsDates: whether wall clocks may cast doubt on the history.
-    package func isNewer(than other: NameObservation, heedsDates: Bool = true) -> Bool {
+    package func isNewer(than other: NameObservation) -> Bool {
         if isCertainlyNewer(than: other) { return true }
         if other.isCertainlyNewer(than: self) { return false }
         if answer != other.answer {
             let (follows, precedes) = (other.successor == answer, successor == other.answer)
             if follows || precedes { return !precedes }
-            if continues(other), !other.mayBeRollback(of: self, heedsDates: heedsDates) { return true }
+            if continues(other), !other.mayBeRollback(of: self) { return true }
         }
         return isNewerByDates(than: other)
     }
@@ -29,13 +28,12 @@ extension NameObservation {
 
     /// Whether the name may have returned to this answer after `other` had replaced it. An observer that missed
     /// both moves has no history of them, so only the clocks can tell.
-    private func mayBeRollback(of other: NameObservation, heedsDates: Bool) -> Bool {
+    private func mayBeRollback(of other: NameObservation) -> Bool {
         var votes: [Bool] = []
         if let estimatedAge, let otherAge = other.estimatedAge {
             if maximumAge != nil { return estimatedAge < otherAge }
             votes.append(estimatedAge < otherAge)
         }
-        guard heedsDates else { return false }
         let isAhead = estimatedAge == nil && other.clock.map { checked > $0 + Self.clockTolerance } ?? false
         if ClockReading.isPlausible(checked), ClockReading.isPlausible(other.checked), !isAhead {
             votes.append(checked > other.checked)
@@ -43,11 +41,19 @@ extension NameObservation {
         return !votes.isEmpty && votes.allSatisfy(\.self)
     }
 
-    /// Wall clocks can only show that an answer is old, and both nodes' clocks must agree on it. An answer that
-    /// a fast clock has dated therefore never wins by its date.
+    /// Whether plausible dates show that this answer is the later one, after a reboot has erased an exact age.
+    ///
+    /// A clock that is always fast or slow gives a wrong date, but the right age. A clock that was reset gives a wrong
+    /// age, but the right date. So both must agree, and a date without an age needs another clock that has passed it.
     private func isNewerByDates(than other: NameObservation) -> Bool {
-        guard let maximumAge, other.maximumAge == nil, let otherAge = other.estimatedAge else { return false }
-        return maximumAge + Self.clockTolerance < otherAge && other.checked + Self.clockTolerance < checked
+        guard maximumAge == nil || other.maximumAge == nil, !isDatedOnly, !other.isDatedOnly else {
+            return false
+        }
+        if let estimatedAge, let otherAge = other.estimatedAge {
+            return estimatedAge < otherAge && checked > other.checked
+        }
+        guard let now = clock ?? other.clock, ClockReading.isPlausible(other.checked) else { return false }
+        return checked <= now && checked > other.checked + Self.clockTolerance
     }
 
     /// What the observer's wall clock would show now.

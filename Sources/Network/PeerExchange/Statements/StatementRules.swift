@@ -49,7 +49,7 @@ package enum StatementRules {
         // The order is partial, so the newest answer may be known to be newer only than an intermediate one.
         while let current = best?.observation ?? own,
             let next = candidates.firstIndex(where: {
-                $0.observation.isNewer(than: current, heedsDates: own != nil)
+                $0.observation.isNewer(than: current)
                     || best == nil && isDatedLater($0.observation, than: current, wall: wall)
             })
         {
