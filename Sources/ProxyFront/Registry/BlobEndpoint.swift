@@ -26,6 +26,7 @@ package final class BlobEndpoint: Sendable {
     private let manifestStore: ManifestStore
     private let coordinator: FetchCoordinator
     private let misses: ScopedNegativeCache
+    let stalePulls: StalePulls
     private let settings: RegistryServerSettings
     private let audit: any AuditLog
     private let logger: Logger
@@ -40,6 +41,7 @@ package final class BlobEndpoint: Sendable {
         (self.settings, self.audit, self.logger) = (settings, audit, logger)
         misses = ScopedNegativeCache(
             lifetime: settings.missFor, limit: settings.missesAtMost, clock: coordinator.monotonicClock)
+        stalePulls = StalePulls(lifetime: coordinator.policy.retryWindow, clock: coordinator.monotonicClock)
     }
 
     /// Returns the complete response if the blob is cached, accessible to the client and allowed without
@@ -95,8 +97,7 @@ package final class BlobEndpoint: Sendable {
                 if admitted.request.method == .head {
                     return try await head(digest, admitted, size: size, as: requester)
                 }
-                opened = try await body(
-                    digest, admitted, size: size, isShared: lister?.access == .public, as: requester)
+                opened = try await body(digest, admitted, size: size, listedBy: lister, as: requester)
             } catch {
                 if error.isNotFound, case .upstream(.refused(let refusal)) = error {
                     misses.remember(refusal, of: name, as: requester)
@@ -196,17 +197,27 @@ package final class BlobEndpoint: Sendable {
         return await manifestStore.part(digest, listedBy: lister).flatMap { $0.size > 0 ? $0.size : nil }
     }
 
-    /// - Parameter isShared: whether a public manifest lists the blob. If so, all clients share one download
-    ///   across repositories.
+    private func followsStaleManifest(_ admitted: AdmittedRequest, listedBy lister: Reference?) async -> Bool
+    {
+        await stalePulls.includes(admitted) {
+            guard let lister else { return [] }
+            let index = await manifestStore.lister(of: lister.digest, in: admitted.repository)
+            return [index?.digest, lister.digest].compactMap(\.self)
+        }
+    }
+
+    /// If a public manifest lists the blob, all clients share one download across repositories.
     private func body(
-        _ digest: Digest, _ admitted: AdmittedRequest, size: Int64?, isShared: Bool,
+        _ digest: Digest, _ admitted: AdmittedRequest, size: Int64?, listedBy lister: Reference?,
         as requester: UpstreamIdentity
     ) async throws(FetchFailure) -> FetchCoordinator.Opened {
         let range = admitted.request.headers["Range"].flatMap { RangeRequest($0) }
         let (firstByte, count) = (range?.firstByte ?? 0, range?.byteCount)
-        if isShared {
-            let shared = fetchRequest(
+        let waitsForLink = await !followsStaleManifest(admitted, listedBy: lister)
+        if lister?.access == .public {
+            var shared = fetchRequest(
                 digest, admitted, as: .anonymous, size: size, isShared: true, count: count)
+            shared.waitsForLink = waitsForLink
             switch await coordinator.open(shared, firstByte: firstByte, count: count) {
             // A link created by a concurrent request for another repository says nothing about access to this
             // one.
@@ -220,6 +231,7 @@ package final class BlobEndpoint: Sendable {
             }
         }
         var own = fetchRequest(digest, admitted, as: requester, size: size, isShared: false, count: count)
+        own.waitsForLink = waitsForLink
         if coordinator.peers != nil {
             let probe = probe(digest, admitted.repository, size: size)
             own.peers = PeerFetchRequest(

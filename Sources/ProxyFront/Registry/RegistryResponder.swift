@@ -355,6 +355,9 @@ public final class RegistryResponder: Responder {
         case .manifest(let reference):
             if let response = try await attestations.response(to: admitted) { return response }
             let (content, stale) = try await lookup.manifest(reference, admitted)
+            if case .tag = reference {
+                blobs.stalePulls.note(content.reference.digest, isStale: stale?.outage != nil, for: admitted)
+            }
             var response = await manifests.serve(content, admitted, stale: stale)
             if admitted.upstream.hosted != nil {
                 hosted?.addTagTime(of: reference, admitted, to: &response.headers)

@@ -35,6 +35,10 @@ package final class Download: Sendable {
         /// False once the body is known to be public.
         var isPrivate = true
         var ingest: Ingest?
+        /// The peers on whose word bytes were taken; nil if nobody vouches for some of them.
+        var vouchers: Set<PeerName>? = []
+        /// Fulfilled once the download waits for the link, and replaced when it has found a sender.
+        var outage = OneShot<UpstreamFailure>()
         /// Set when the body can no longer be stored.
         var relay: Relay?
         /// Fulfilled at the plan's next event.
@@ -184,8 +188,13 @@ package final class Download: Sendable {
     /// Passes an event to the plan, and queues its effects for the transfer.
     @discardableResult
     func handle(_ event: PullPlan.Event) -> [PullPlan.Effect] {
-        let (effects, progress) = state.withLock { (handle(event, &$0), $0.progress.take()) }
+        let (effects, progress, outage, failure) = state.withLock { state in
+            let effects = handle(event, &state)
+            if state.plan.offer != nil, state.outage.current != nil { state.outage = OneShot() }
+            return (effects, state.progress.take(), state.outage, state.plan.awaitedOutage)
+        }
         progress?.fulfil(())
+        if let failure { outage.fulfil(failure) }
         return effects
     }
 
@@ -200,6 +209,17 @@ package final class Download: Sendable {
         coordinator.observer.withLock { $0 }?(event, effects)
         for effect in effects { queue.yield(effect) }
         return effects
+    }
+
+    /// Waits until the response to a reader can begin.
+    /// - Parameter waitsForLink: if false, the result is a failure as soon as the download waits for the link. The
+    ///   download goes on waiting, because other readers may share it.
+    func opening(waitsForLink: Bool) async throws -> Result<OpenResult, FetchFailure> {
+        if waitsForLink { return try await head.value() }
+        let outage = state.withLock { $0.outage }
+        if let failure = outage.current { return .failure(FetchFailure(failure)) }
+        return try await firstResult(
+            of: { try await self.head.value() }, or: { .failure(FetchFailure(try await outage.value())) })
     }
 
     /// Whether the body has a reader, or a peer requested it a moment ago.

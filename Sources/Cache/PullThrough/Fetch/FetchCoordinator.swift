@@ -120,7 +120,7 @@ public final class FetchCoordinator: Sendable {
     ) async -> Result<Opened, FetchFailure> {
         let (subscription, joined) = subscription(request, firstByte: firstByte, count: count)
         do {
-            switch try await subscription.download.head.value() {
+            switch try await subscription.download.opening(waitsForLink: request.waitsForLink) {
             case .success(.cached(let reference, let object)): return .success(.cached(reference, object))
             case .success(.streaming(var head)):
                 if let total = head.total, total <= Holdback.limit {

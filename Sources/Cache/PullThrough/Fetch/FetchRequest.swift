@@ -32,6 +32,8 @@ public struct FetchRequest: Sendable {
     package var isStated = false
     /// Whether to ignore the cached content and fetch from the sources anyway.
     package var isRefresh = false
+    /// Whether the caller waits for its first byte while the link is down. That is up to four minutes.
+    package var waitsForLink = true
     /// Whether the caller reads the body. If not, a body that cannot be stored is not read from peers.
     var isRead = true
     /// When the name was created, for a replica of content pushed elsewhere. If nil, the time of storing is

@@ -43,7 +43,7 @@ package struct PullPlan: Sendable {
         package var firstByte: Int64 = 0
         /// The number of bytes that the first reader needs; nil for the rest of the body.
         package var firstCount: Int64?
-        /// Set if only this range of a body that cannot be stored is fetched.
+        /// Set if only this range is fetched, and not stored.
         package var window: Range<Int64>?
         /// Whether peers may be used.
         package var asksPeers = false
@@ -237,6 +237,9 @@ package struct PullPlan: Sendable {
     }
 
     // MARK: time
+
+    /// The failure of the servers, while the download pauses for them to become reachable.
+    var awaitedOutage: UpstreamFailure? { if case .pausing = state { sources.outage } else { nil } }
 
     private func deadline(_ now: Instant) -> Instant? {
         switch state {

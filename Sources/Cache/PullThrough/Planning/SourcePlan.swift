@@ -88,8 +88,9 @@ package struct SourcePlan: Sendable {
     private var outages = 0
     /// The start of the current period of insufficient progress, and the offset at that time.
     private var drought: (since: Instant, offset: Int64)?
-    /// Whether all sources were unreachable in the last round.
-    package private(set) var isOutage = false
+    /// The failure of the last round, if all sources were unreachable and the plan waits for them.
+    private(set) var outage: UpstreamFailure?
+    package var isOutage: Bool { outage != nil }
     /// The deadline for retrying unreachable sources while no reader has bytes.
     private var deadline: Instant?
     private var failuresLeft = Self.failuresAtMost
@@ -224,10 +225,10 @@ package struct SourcePlan: Sendable {
 
     /// Returns the pause before all sources are retried, or nil if retrying is pointless.
     private mutating func pause(now: Instant) -> Duration? {
-        isOutage = false
+        outage = nil
         guard failuresLeft > 0, let failure else { return nil }
         if waitsForRecovery(failure, now), let longest = policy.retryPauses.last {
-            isOutage = true
+            outage = failure
             return failure.wait(atLeast: pauses.popFirst() ?? longest)
         }
         guard canGoOn else { return nil }
