@@ -140,19 +140,19 @@ final class HotCache: Sendable {
 
     /// Returns a newly opened blob file as verified if its last verification is still valid.
     func verifiedRecently(_ object: StoredObject, _ file: OpenFile) -> VerifiedFile? {
-        let modified = file.modified
-        guard let known = state.withLock({ $0.comparisons[object.digest] }), known.modified == modified
+        let stamp = file.stamp
+        guard let known = state.withLock({ $0.comparisons[object.digest] }), known.stamp == stamp
         else { return nil }
-        let compared = VerifiedFile(object, file, modified: modified, at: known.compared)
+        let compared = VerifiedFile(object, file, stamp: stamp, at: known.compared)
         return compared.isSound(at: clock.milliseconds()) ? compared : nil
     }
 
     /// Creates the cache entry for an object that was just verified.
-    /// - Parameter modified: the file's modification time from before the verification.
-    func cached(_ object: StoredObject, modified: Int64? = nil) -> CachedObject {
+    /// - Parameter stamp: the file's stamp from before the verification.
+    func cached(_ object: StoredObject, stamp: FileStamp? = nil) -> CachedObject {
         guard case .file(let file) = object.body else { return .bytes(object) }
         let now = clock.milliseconds()
-        let compared = VerifiedFile(object, file, modified: modified ?? file.modified, at: now)
+        let compared = VerifiedFile(object, file, stamp: stamp ?? file.stamp, at: now)
         state.withLock { $0.comparisons.note(compared) }
         return .file(compared)
     }

@@ -4,8 +4,8 @@ import Support
 /// evicted.
 struct RecentVerifications: Sendable {
     struct Comparison: Sendable {
-        /// The file's modification time before the verification.
-        let modified: Int64?
+        /// The file's stamp before the verification.
+        let stamp: FileStamp?
         /// In milliseconds since 1970.
         let compared: Int64
     }
@@ -21,7 +21,7 @@ struct RecentVerifications: Sendable {
 
     mutating func note(_ file: VerifiedFile) {
         if newer.count >= Self.limit { (older, newer) = (newer, [:]) }
-        newer[file.object.digest.hashValue] = Comparison(modified: file.modified, compared: file.compared)
+        newer[file.object.digest.hashValue] = Comparison(stamp: file.stamp, compared: file.compared)
     }
 
     mutating func forget(_ digest: Digest) {

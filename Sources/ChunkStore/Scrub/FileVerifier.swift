@@ -41,7 +41,7 @@ final class FileVerifier: Sendable {
             }
             if isIntact, isFirst {
                 let object = StoredObject(digest: row.digest, size: row.size, body: .file(file))
-                cache.fill(cache.cached(object, modified: pieces.modified), version: version)
+                cache.fill(cache.cached(object, stamp: pieces.stamp), version: version)
             }
             // The states may be at fault, so only the digest can condemn the file.
             if !isIntact, await !compareAgain(row, file) { return false }
@@ -55,22 +55,22 @@ final class FileVerifier: Sendable {
         cache.markSuspect(row.digest)
         let comparison = compare(row, file, version: cache.version(of: row.digest))
         // A running verification may be that of the file's replacement.
-        return await comparison.passes() && comparison.file.modified == file.modified
+        return await comparison.passes() && comparison.file.stamp == file.stamp
     }
 
     private func pieces(of row: BlobRow, _ file: OpenFile, _ version: UInt32) async throws -> VerifiedPieces?
     {
-        let modified = file.modified
+        let stamp = file.stamp
         let now = environment.clock.milliseconds()
         let isValid = { (pieces: VerifiedPieces) in
-            pieces.modified == modified && pieces.version == version
+            pieces.stamp == stamp && pieces.version == version
                 && (0..<VerifiedFile.lifetime).contains(now - pieces.began)
         }
         if let known = partlyVerified.withLock({ $0.value(for: row.digest) }), isValid(known) { return known }
         guard let states = try await index.readers.read({ try $0.pieceStates(of: row) }) else { return nil }
         return partlyVerified.withLock { known in
             if let other = known.peek(row.digest), isValid(other) { return other }
-            let pieces = VerifiedPieces(states, modified: modified, version: version, began: now)
+            let pieces = VerifiedPieces(states, stamp: stamp, version: version, began: now)
             _ = known.insert(pieces, for: row.digest, cost: min(states.ends.count, 32 << 10))
             return pieces
         }
@@ -104,7 +104,7 @@ final class FileVerifier: Sendable {
         let object = StoredObject(digest: row.digest, size: row.size, body: .file(file))
         // Another verification may have finished since the caller's lookup.
         if cache.verifiedRecently(object, file) != nil { return .sound() }
-        let modified = file.modified
+        let stamp = file.stamp
         let result: BlobCheckResult
         do {
             result = try await hash(
@@ -116,7 +116,7 @@ final class FileVerifier: Sendable {
         if case .sound(let states) = result {
             // The readers do not wait for the commit.
             if let states { Task { await index.repair(states, of: row) } }
-            cache.fill(cache.cached(object, modified: modified), version: version)
+            cache.fill(cache.cached(object, stamp: stamp), version: version)
         }
         guard case .damaged(let what) = result else { return result }
         // The blob may have been removed and stored again in the meantime.
@@ -124,7 +124,7 @@ final class FileVerifier: Sendable {
         guard let now, now.id == row.id, now.location == .file else { return .changed }
         // Its replacement may even have the same ID.
         let isReplaced = try? await environment.workers.run { [environment] in
-            try environment.files.open(environment.layout.blob(row.digest), .read).modified != file.modified
+            try environment.files.open(environment.layout.blob(row.digest), .read).stamp != file.stamp
         }
         if isReplaced == true { return .changed }
         try await blobWriter.dropDamaged(row.digest, what)

@@ -9,17 +9,17 @@ final class VerifiedPieces: Sendable {
         var running: [Int: Task<Bool, Never>] = [:]
     }
 
-    /// The file's modification time and the digest's change count before the first verification.
-    let modified: Int64?
+    /// The file's stamp and the digest's change count before the first verification.
+    let stamp: FileStamp?
     let version: UInt32
     /// The time of the first verification, in milliseconds since 1970.
     let began: Int64
     private let states: PieceStates
     private let progress = Mutex(Progress())
 
-    init(_ states: PieceStates, modified: Int64?, version: UInt32, began: Int64) {
+    init(_ states: PieceStates, stamp: FileStamp?, version: UInt32, began: Int64) {
         self.states = states
-        self.modified = modified
+        self.stamp = stamp
         self.version = version
         self.began = began
     }

@@ -127,9 +127,6 @@ import Testing
     @Test func aCorruptPieceIsNotAllowedAndRemovesTheBlob() async throws {
         let store = try await reopened()
         try rot(path, at: 1_500_000)
-        // The file's time must differ from that of its replacement.
-        try FileManager.default.setAttributes(
-            [.modificationDate: Date(timeIntervalSince1970: 1)], ofItemAtPath: path)
         let pending = try await verification(in: store)
         #expect(await pending.allows(0..<100))
         #expect(await !pending.allows(1_100_000..<1_100_001))

@@ -57,7 +57,7 @@ struct FileVerificationTests {
         withExtendedLifetime(reader) {}
     }
 
-    enum Change: CaseIterable { case flippedBit, cutShort }
+    enum Change: CaseIterable { case flippedBit, flippedBitWithOldDate, cutShort }
 
     @Test(arguments: Change.allCases)
     func verifiesAfterFileIsModified(change: Change) async throws {
@@ -65,6 +65,7 @@ struct FileVerificationTests {
         #expect(store.hotObject(Self.digest) != nil)
         switch change {
         case .flippedBit: try flipBit(in: path, at: 77_777)
+        case .flippedBitWithOldDate: try rot(path, at: 77_777)
         case .cutShort: try cutFile(path, to: 100_000)
         }
         clock.advance(.seconds(1))

@@ -4,7 +4,7 @@ import Foundation
     import Glibc
 #endif
 
-/// Turns one bit of a file over as a disk does by itself: the file's times stay.
+/// Turns one bit of a file over, and restores its modification time.
 func rot(_ path: String, at offset: Int) throws {
     var before = stat()
     guard stat(path, &before) == 0 else { throw CocoaError(.fileReadNoSuchFile) }

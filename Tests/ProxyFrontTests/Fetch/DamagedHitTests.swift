@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    /// Turns a bit over and leaves the file's time of change as it was, as disks do.
+    /// Turns a bit over and restores the file's modification time.
     private func rot(_ folder: String, at offset: UInt64 = 150_000) throws {
         let hex = Self.image.layerDigest().hex
         let file = "\(folder)/blobs/sha256/\(hex.prefix(2))/\(hex)"

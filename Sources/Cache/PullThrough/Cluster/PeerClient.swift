@@ -79,6 +79,9 @@ package protocol PeerClient: Sendable {
 
     /// Reports that a peer sent bad data.
     func sentBadData(_ peer: PeerName, what: String) async
+
+    /// Tells a peer that its bytes have failed verification, so that it verifies its file again.
+    func reject(_ ask: ContentRequest, at peer: PeerName)
 }
 
 extension PeerClient {
@@ -91,6 +94,7 @@ extension PeerClient {
     {}
     package func announceSilence(of upstream: String) async {}
     package func trusts(_ peer: PeerName) -> Bool { false }
+    package func reject(_ ask: ContentRequest, at peer: PeerName) {}
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> { [] }
     package func partials(of ask: ContentRequest) async -> [PartialTransfer] { [] }
     package var own: PeerName? { nil }

@@ -43,7 +43,7 @@ package struct CopySource: Sendable {
         var bytes: [UInt8] = []
         try await read(offered) { piece, _ in bytes += piece }
         guard Digest(offered.digest.algorithm, of: bytes) == offered.digest else {
-            throw reject("digest mismatch for \(offered.name)")
+            throw rejectBytes(of: offered)
         }
         return bytes
     }
@@ -65,7 +65,7 @@ package struct CopySource: Sendable {
         } catch {
             await ingest.abandon()
             guard case StoreError.digestMismatch = error else { throw error }
-            throw reject("digest mismatch for \(offered.name)")
+            throw rejectBytes(of: offered)
         }
     }
 
@@ -80,6 +80,11 @@ package struct CopySource: Sendable {
     package func reject(_ what: String) -> Failure {
         network.sentBadData(peer.id, what: what)
         return Failure(what, isFinal: true)
+    }
+
+    private func rejectBytes(of offered: Reference) -> Failure {
+        network.reject(ContentRequest(.blob(offered.digest), under: offered.name), at: peer.id)
+        return reject("digest mismatch for \(offered.name)")
     }
 
     private func read(_ offered: Reference, _ consume: ([UInt8], Int64) async throws -> Void) async throws {

@@ -17,10 +17,17 @@ extension Download {
         return coordinator.reportDigestMismatch(contributors.names, about: request.name, found: found)
     }
 
-    /// Penalizes the peer that vouched for bad data, unless others also contributed bytes.
+    /// Tells the peers that may have sent bad data, and penalizes the one that vouched for it, unless others also
+    /// contributed bytes.
     func penalizeSigner(_ signer: PeerName?, _ what: String) async {
-        guard let signer, contributors.names == [signer.description] else { return }
-        await coordinator.peers?.sentBadData(signer, what: what)
+        guard let peers = coordinator.peers else { return }
+        let names = contributors.names
+        let senders = peers.members.map(\.name).filter { names.contains($0.description) }
+        if let ask = request.peers?.ask {
+            for sender in senders { peers.reject(ask, at: sender) }
+        }
+        guard let signer, names == [signer.description] else { return }
+        await peers.sentBadData(signer, what: what)
     }
 
     private func isSource(_ name: String) -> Bool { request.sources.contains { $0.member.name == name } }

@@ -160,6 +160,10 @@ package final class NetworkPeerClient: PeerClient {
         guard let node = peer.node else { return }
         network.sentBadData(node, what: what)
     }
+
+    package func reject(_ request: ContentRequest, at peer: PeerName) {
+        if let node = peer.node { network.reject(request, at: node) }
+    }
 }
 
 /// A body that is fetched from peers.

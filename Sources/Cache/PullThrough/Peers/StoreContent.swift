@@ -33,6 +33,7 @@ package final class StoreContent: LocalContent {
     private let given = Mutex(ExpiringCache<ReferenceName, [UInt8]>(limit: 256))
     /// The name under which a blob was last served. A lookup by name spares each piece a query of the index.
     private let publicNames = Mutex(ExpiringCache<Digest, ReferenceName>(limit: 256))
+    private let rejections = Mutex(RejectionBudget())
 
     /// - Parameter tunnelServer: serves the peers that use this node as their parent; nil if it is not a parent.
     package init(
@@ -69,6 +70,17 @@ package final class StoreContent: LocalContent {
             logger.error("failed to read \(request) from the store for a peer: \(error)")
             return .notCached
         }
+    }
+
+    package func noteRejection(of request: ContentRequest, by peer: PeerIdentity) async throws -> Digest? {
+        guard let reference = try await StoreUse.unrecorded({ try await reference(for: request) }),
+            reference.access == .public || peer.mayHavePrivate,
+            rejections.withLock({ $0.admits(reference.digest, from: peer.id, now: clock.now) })
+        else { return nil }
+        logger.notice(
+            "peer \(peer.id) rejected the bytes of \(reference.name); verifying them before the next use")
+        store.markSuspect(reference.digest)
+        return reference.digest
     }
 
     /// Whether a peer requests hosted content. The node that serves a client records the pull itself.

@@ -15,4 +15,6 @@ package enum PeerService: UInt8, Hashable, Sendable {
     case leases = 21
     /// The bytes of parked downloads.
     case partials = 23
+    /// Reports that a member's bytes have failed verification.
+    case rejections = 24
 }

@@ -9,6 +9,10 @@ package protocol LocalContent: Sendable {
     /// Answers a request about a parked download, applying the access rules.
     func partial(_ request: PartialRequest, for peer: PeerIdentity) async throws -> PeerReply
 
+    /// Ends the verification of stored content whose bytes a peer has rejected.
+    /// - Returns: the content's digest, or nil if the report is ignored.
+    func noteRejection(of request: ContentRequest, by peer: PeerIdentity) async throws -> Digest?
+
     /// Returns the last result that this node's own upstream returned for a mutable name, never one learned
     /// from peers.
     func statement(for name: ReferenceName, for peer: PeerIdentity) async -> Reference?
@@ -29,6 +33,10 @@ package protocol LocalContent: Sendable {
 }
 
 extension LocalContent {
+    package func noteRejection(of request: ContentRequest, by peer: PeerIdentity) async throws -> Digest? {
+        nil
+    }
+
     package func partial(_ request: PartialRequest, for peer: PeerIdentity) async throws -> PeerReply {
         .unsupported
     }

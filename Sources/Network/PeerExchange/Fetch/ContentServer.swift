@@ -88,6 +88,12 @@ package final class ContentServer: Sendable {
                     if case .ok(let bytes) = reply { await pace.waitToSend(bytes.count) }
                     return reply
                 }
+            case .service(.rejections, let bytes):
+                var reader = WireReader(bytes)
+                if let digest = try await content.noteRejection(of: ContentRequest(from: &reader), by: peer) {
+                    pieceLists.forgetOwn(.digest(digest))
+                }
+                return .ok([])
             case .service(let service, let bytes): return await services.answer(service, bytes, for: peer)
             case .statement(let name):
                 guard let reference = await content.statement(for: name, for: peer) else { return .notCached }

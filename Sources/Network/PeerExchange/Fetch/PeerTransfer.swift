@@ -193,6 +193,7 @@ package final class PeerTransfer: Sendable {
             assembly.resume(number, with: parts)
         }
         var copy = PieceCopy(size: size)
+        var rejected: Set<NodeID> = []
         defer {
             for parts in assembly.finish() { caller.begunPieces?.keep(parts, of: transfer) }
             if !course.isDone { keep(copy, course) }
@@ -236,6 +237,9 @@ package final class PeerTransfer: Sendable {
                     assembly.settle(piece, isRight: true)
                 } else {
                     assembly.settle(piece, isRight: false)
+                    for node in piece.parts.senders.keys where rejected.insert(node).inserted {
+                        caller.reject(ask, at: node)
+                    }
                 }
             case .refused(let error): throw error
             case .tick: break
@@ -294,10 +298,13 @@ package final class PeerTransfer: Sendable {
         case .forgetList: pieceLists.forget(transfer)
         case .fillsLink(let node): holders.fillsLink(node)
         case .wrongList(let node):
+            caller.reject(ask, at: node)
             penalize(
                 node, "the checksums sent for \(ask) have an invalid signature or differ from another peer's")
         case .wrongPiece(let node, let piece):
             observe(node, .sentBadData)
+            // A convicted supplier may have hashed a damaged file without sending any of it.
+            caller.reject(ask, at: node)
             penalize(node, "part \(piece) of \(ask) does not match its checksum")
         }
     }

@@ -61,6 +61,14 @@ package final class PieceListStore: Sendable {
     /// Discards the parts of a running transfer, which is about to read another list.
     package func forget(_ transfer: TransferKey) { state.withLock { $0.others[transfer] = Forwarded() } }
 
+    /// Discards the hashes that this node has computed from bytes that may be damaged.
+    func forgetOwn(_ transfer: TransferKey) {
+        state.withLock { state in
+            state.own[transfer] = nil
+            state.order.removeAll { $0 == transfer }
+        }
+    }
+
     /// Keeps the parts of an ended transfer for the peers that are still reading them. A list with another signer
     /// would make them start over, and this node would have to hash the body again.
     /// - Parameter isVoid: returns whether the download has failed.
