@@ -62,7 +62,7 @@ package final class Download: Sendable {
     let layerDemand = Watched(DownloadDemand.background)
     /// The request before the bucket was added to its sources.
     let originalRequest: FetchRequest
-    /// Set if the download passes only this range on to its one reader, because the body cannot be stored.
+    /// Set if the download passes only this range on to its one reader, from a trusted source.
     let window: Range<Int64>?
     /// The nodes that have forwarded the first request.
     let chain = RequestChain.current
@@ -176,7 +176,9 @@ package final class Download: Sendable {
     private func remains(_ feed: VerifierFeed) async -> Ingest? {
         guard let expected = request.expected else { return nil }
         do {
-            return try await coordinator.store.parkedIngest(expected: expected, observer: feed)
+            let remains = try await coordinator.store.parkedIngest(expected: expected, observer: feed)
+            inheritTrust(in: expected, hasRemains: remains != nil)
+            return remains
         } catch {
             coordinator.logger.notice("failed to read the partial download of \(request.name): \(error)")
             return nil
@@ -265,7 +267,8 @@ package final class Download: Sendable {
         settled.fulfil(())
         progress?.fulfil(())
         relay?.finish(.failure(failure))
-        if request.expected != nil, relay == nil, failure.leavesGoodBytes {
+        if let expected = request.expected, relay == nil, failure.leavesGoodBytes {
+            if ingest != nil { rememberTrust(in: expected) }
             await ingest?.park()
         } else {
             ingest?.fail(failure)

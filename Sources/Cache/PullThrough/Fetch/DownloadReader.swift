@@ -5,7 +5,7 @@ import Support
 import Synchronization
 
 /// Reads one client's range of a download, in order and at the client's pace. The last bytes are withheld
-/// until the body is verified.
+/// until the body is verified. A range that would be complete before that gets no bytes of untrusted peers.
 package final class DownloadReader: BodyProducer {
     private struct Location {
         var position: Int64
@@ -13,7 +13,7 @@ package final class DownloadReader: BodyProducer {
         var subscription: Download.Subscription?
         /// The number of bytes to fetch next for this reader alone, if its range is open-ended.
         var stretch = DownloadReader.firstStretch
-        /// Reads the rest of the range from a download of its own, because the body cannot be stored.
+        /// Reads the rest of the range from a download of its own, because it cannot be verified.
         var successor: DownloadReader?
         /// The end of the bytes that will be read, if that is before the end of the range.
         var lastWanted = Int64.max
@@ -22,11 +22,14 @@ package final class DownloadReader: BodyProducer {
     private enum Step {
         case send(BodyPart)
         case end
-        case fetchAlone(Range<Int64>)
+        /// The rest comes from a download of its own.
+        case handOver(Download.Subscription, rest: Range<Int64>)
     }
 
     /// Clients that fetch a body in pieces request an open-ended range for each piece and then disconnect.
     private static let firstStretch: Int64 = 1 << 20
+    /// How long a range waits for the verification of untrusted bytes before a trusted source is asked too.
+    private static let verificationWait = Duration.seconds(2)
 
     private let download: Download
     private let head: BodyHead
@@ -56,8 +59,14 @@ package final class DownloadReader: BodyProducer {
     }
 
     package func next() async throws -> BodyPart? {
-        if let successor = location.withLock({ $0.successor }) { return try await successor.next() }
-        let (position, reader) = location.withLock { ($0.position, $0.subscription?.id) }
+        let (position, reader, successor) = location.withLock {
+            ($0.position, $0.subscription?.id, $0.successor)
+        }
+        if let successor {
+            // The other ranges of the response share the subscription, and must not hold up the relay either.
+            if let reader, download.relay != nil { download.leave(reader) }
+            return try await successor.next()
+        }
         guard let reader, end.map({ position < $0 }) ?? true else {
             leave()
             return nil
@@ -73,7 +82,9 @@ package final class DownloadReader: BodyProducer {
             case .end:
                 leave()
                 return nil
-            case .fetchAlone(let rest): return try await fetchAlone(rest, leaving: reader)
+            case .handOver(let subscription, let rest):
+                handOver(rest, to: subscription)
+                return try await self.next()
             }
             guard includesPrivate || !download.isPrivate else { throw FetchFailure.cancelled }
             let reached = location.withLock { location in
@@ -108,11 +119,16 @@ package final class DownloadReader: BodyProducer {
         _ = subscription
     }
 
-    /// Continues with a download that passes only the rest of the range on.
-    private func fetchAlone(_ rest: Range<Int64>, leaving reader: UInt64) async throws -> BodyPart? {
-        // The other ranges of the response share the subscription, and must not hold up the relay either.
-        download.leave(reader)
-        let subscription = download.coordinator.pass(rest, of: download, size: head.total)
+    /// Starts a download that passes only the rest of the range on, from a server or a trusted neighbor.
+    /// - Returns: nil if the body has no digest, which alone shows that another request returns bytes of the same body.
+    private func fetchAlone(_ range: Range<Int64>) -> (Download.Subscription, rest: Range<Int64>)? {
+        guard download.request.expected != nil else { return nil }
+        let wanted = max(range.lowerBound + 1, location.withLock { $0.lastWanted })
+        let rest = range.lowerBound..<min(range.upperBound, wanted)
+        return (download.coordinator.pass(rest, of: download, size: head.total), rest)
+    }
+
+    private func handOver(_ rest: Range<Int64>, to subscription: Download.Subscription) {
         let successor = DownloadReader(
             subscription, head: head, range: rest, includesPrivate: includesPrivate)
         let isCanceled = location.withLock { location in
@@ -120,7 +136,41 @@ package final class DownloadReader: BodyProducer {
             return location.subscription == nil
         }
         if isCanceled { successor.cancelled() }
-        return try await successor.next()
+    }
+
+    /// Returns the rest of the range if it would be complete before the body is verified, and may have untrusted bytes.
+    private func untrustedRest(from position: Int64) -> Range<Int64>? {
+        guard let end, let total = head.total, start > 0 || end < total, download.window == nil else {
+            return nil
+        }
+        if case .success = download.proven.current { return nil }
+        let endsEarly = end <= holdback.limit(contiguousEnd: total) || download.isLazy(beyond: start)
+        return endsEarly && download.hasUntrustedBytes ? position..<end : nil
+    }
+
+    /// Waits until a trusted source agrees to send the rest, or else until the download has settled.
+    /// - Returns: nil if the download's own state decides.
+    private func avoidUntrustedBytes(in rest: Range<Int64>) async throws -> Step? {
+        let (download, clock) = (download, download.clock)
+        let missing = (head.total ?? 0) - (download.ingest?.presentCount ?? 0)
+        if !download.isLazy, missing < download.coordinator.policy.finishLimit {
+            try? await download.settled.value(until: clock.now + Self.verificationWait, clock: clock)
+            try Task.checkCancellation()
+        }
+        if case .success = download.proven.current { return nil }
+        if let (subscription, rest) = fetchAlone(rest) {
+            let isOffered: @Sendable () async -> Bool = {
+                (try? await subscription.download.opening(waitsForLink: false).get()) != nil
+            }
+            let isNeeded = try await firstResult(of: isOffered) {
+                if case .success = try await download.proven.value() { false } else { await isOffered() }
+            }
+            if isNeeded { return .handOver(subscription, rest: rest) }
+        }
+        download.handle(.wantsAll)
+        try await download.settled.value()
+        _ = try download.proven.current?.get()
+        return nil
     }
 
     private func step(from position: Int64, reader: UInt64) async throws -> Step {
@@ -129,6 +179,10 @@ package final class DownloadReader: BodyProducer {
             let (ingest, relay) = download.state.withLock { ($0.ingest, $0.relay) }
             if let relay { return try await step(from: position, of: relay, reader: reader) }
             guard let ingest else { throw FetchFailure.cancelled }
+            if let rest = untrustedRest(from: position) {
+                if let step = try await avoidUntrustedBytes(in: rest) { return step }
+                continue
+            }
             switch download.proven.current {
             case .failure(let failure): throw failure
             case .success(let size):
@@ -138,6 +192,7 @@ package final class DownloadReader: BodyProducer {
             }
             do {
                 if let received = try await received(ingest, from: position) {
+                    guard untrustedRest(from: position) == nil else { continue }
                     guard let range = download.confirmedPrefix(received, readFrom: start) else {
                         try await download.waitForConfirmation(of: position)
                         continue
@@ -197,18 +252,24 @@ package final class DownloadReader: BodyProducer {
     }
 
     private func step(from position: Int64, of relay: Relay, reader: UInt64) async throws -> Step {
-        if let ingest = download.ingest, position < relay.base, download.isSubscribed(reader) {
+        if let ingest = download.ingest, position < relay.base, download.isSubscribed(reader),
+            untrustedRest(from: position) == nil
+        {
             return .send(try await last(position..<min(end ?? .max, relay.base), of: ingest))
         }
-        // Only a digest shows that a separate request returns bytes of the same body.
-        if let end, start > 0 || end != head.total, download.request.expected != nil, download.window == nil,
-            !relay.isVerified(from: position, for: reader)
+        if let end, start > 0 || end != head.total, download.window == nil,
+            !relay.isVerified(from: position, for: reader),
+            let (subscription, rest) = fetchAlone(position..<end)
         {
-            return .fetchAlone(position..<min(end, max(position + 1, location.withLock { $0.lastWanted })))
+            return .handOver(subscription, rest: rest)
         }
         if download.isLazy { download.handle(.wantsAll) }
         guard var bytes = try await relay.next(reader, from: position, holdback: holdback) else {
             return .end
+        }
+        guard untrustedRest(from: position) == nil else {
+            throw FetchFailure.store(
+                "a range from an untrusted peer cannot be verified, because the store is full")
         }
         if let end, Int64(bytes.readableBytes) > end - position {
             bytes.moveWriterIndex(to: bytes.readerIndex + Int(end - position))

@@ -37,6 +37,8 @@ public final class FetchCoordinator: Sendable {
     let badlyRelayed = Mutex(ExpiringCache<ReferenceName, Void>(limit: 256))
     /// The blobs that failed verification with bytes from neighbors' unfinished downloads.
     let wrongPartials = Mutex(ExpiringCache<Digest, Void>(limit: 256))
+    /// Whether a blob's parked bytes are all from servers or trusted peers.
+    let trustedRemains = Mutex(ExpiringCache<Digest, Bool>(limit: 4096))
     private let answerLocks = (0..<64).map { _ in AsyncMutex() }
     private let downloads = Mutex<[DownloadKey: Download]>([:])
     /// The digests of finished downloads that peers knew only by their transfer ID.
@@ -166,7 +168,7 @@ public final class FetchCoordinator: Sendable {
         return (subscription, download == nil)
     }
 
-    /// Starts a download that passes one range of an unstorable body on to one reader. No other request joins it.
+    /// Starts a download that passes one range from a trusted source on to one reader. No other request joins it.
     func pass(_ range: Range<Int64>, of whole: Download, size: Int64?) -> Download.Subscription {
         var request = whole.originalRequest
         request.size = size

@@ -77,6 +77,8 @@ final class NeighborPartials: Sendable {
         func run(into sink: DownloadSink) async {
             guard let file = sink.file else { return }
             let before = file.presentCount
+            // The neighbor may have these bytes from any member.
+            download.relies(on: nil)
             await partial.run(into: file)
             let gained = file.presentCount - before
             guard gained > 0 else { return }

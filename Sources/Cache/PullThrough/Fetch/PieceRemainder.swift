@@ -138,6 +138,7 @@ final class PieceRemainder: UpstreamBody {
         if piece.isRight || piece.digest == nil, let whole = piece.whole {
             let given = piece.given.filter { $0.range.upperBound > offset }
             download.contributors.add(given)
+            if !given.isEmpty { download.relies(on: nil) }
             download.changeChoice { choice in
                 for part in given { choice.served[.member(part.node), default: 0] += Int64(part.range.count) }
             }

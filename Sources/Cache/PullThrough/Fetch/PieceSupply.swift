@@ -10,6 +10,7 @@ struct PieceSupply: ByteSupply {
 
     func run(into sink: DownloadSink) async throws {
         download.note(isPrivate: sink.sender.isPrivate)
+        download.relies(on: peers.peer)
         if let file = sink.file {
             do {
                 return try await fetchPieces(into: file)
@@ -42,6 +43,7 @@ struct PieceSupply: ByteSupply {
             received.writeBytes(bytes)
             // The bytes are not checked against the piece list, so its signer answers only for its own.
             senders.insert(reader.sender.map { PeerName($0).description } ?? peers.peer.origin.text)
+            download.relies(on: reader.sender.map(PeerName.init) ?? peers.peer)
             let end = offset + Int64(received.readableBytes)
             if isWithheld, end != sink.total { continue }
             try await sink.append(received, at: offset, from: senders.sorted())

@@ -109,6 +109,7 @@ extension Transfer {
         try file.setSize(sender.size)
         layer.note(partial: file)
         guard let supply = try await layer.negotiate(with: sender, having: file) else { return .exhausted }
+        download.relies(on: sender.holder)
         delta = supply
         return .deltaOffered(isDoubtful: await supply.status.progress.isDoubtful)
     }

@@ -203,6 +203,7 @@ package final class PeerTransfer: Sendable {
             let now = time.now(at: GossipTime() + (clock.now - start))
             switch event {
             case .found(let node, let found):
+                if node == course.list.supplier { ArrivingBytes.current?.noteList(in: found, from: node) }
                 try course.note(
                     node, has: found.isComplete ? nil : found.present, found.pieces,
                     isFed: found.isFed || found.isFollowing && caller.isNear(node),

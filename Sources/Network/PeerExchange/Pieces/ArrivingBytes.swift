@@ -1,3 +1,5 @@
+internal import ChunkStore
+package import Gossip
 internal import Synchronization
 
 /// The bytes received for pieces that are not complete yet. Peers that wait for the body use them to see
@@ -13,6 +15,7 @@ package final class ArrivingBytes: Sendable {
     private let pieces = Mutex<[Int64: PartialPiece]>([:])
     private let suspected = Mutex<[PartialPiece.Given]>([])
 
+    private let signers = Mutex<Set<NodeID>?>([])
     private let supplied = Atomic(true)
     private let failed = Atomic(false)
 
@@ -28,6 +31,19 @@ package final class ArrivingBytes: Sendable {
     package var hasFailed: Bool {
         get { failed.load(ordering: .relaxed) }
         set { failed.store(newValue, ordering: .relaxed) }
+    }
+
+    /// The members on whose word pieces are accepted, or nil if one of them passes on the bytes of an unknown member.
+    /// A member is listed before the first such piece is written.
+    package var vouchers: Set<NodeID>? { signers.withLock { $0 } }
+
+    /// Records the signer of the piece list in a response.
+    func noteList(in found: FindResponse, from node: NodeID) {
+        guard let signer = found.pieces?.signer else { return }
+        signers.withLock { signers in
+            signers?.insert(signer)
+            if signer == node, !found.isComplete, case .peers = found.metadata.origin { signers = nil }
+        }
     }
 
     package var count: Int64 { max(0, bytes.load(ordering: .relaxed)) }
