@@ -7,7 +7,7 @@ import PullThrough
 import RegistryCore
 import Support
 
-/// Finds the peers that have all of an image for at least one platform. It stores nothing, and asks no upstream.
+/// Finds the peers on which an image is whole. It stores nothing, and asks no upstream.
 struct CompleteHolders {
     let cluster: ClusterRuntime
     let coordinator: FetchCoordinator
@@ -38,21 +38,20 @@ struct CompleteHolders {
     }
 
     private func holders(of root: Digest) async -> Set<NodeID> {
-        var (graph, complete) = (ImageGraph([root], isLimited: true), Set<NodeID>())
-        // The peers that have a manifest and the indexes above it.
-        var holders: [Digest?: Set<NodeID>] = [:]
-        while let node = graph.next(), holders.count <= Self.entryLimit {
-            if node.isAttachment { continue }
-            var peers = Set(await cluster.holders(of: .blob(node.digest)))
-            if let above = holders[node.parent] { peers.formIntersection(above) }
-            holders[node.digest] = peers
-            guard !peers.isEmpty, let manifest = await manifest(node.digest) else { continue }
-            for blob in graph.add(manifest, for: node) where !blob.isForeign && !peers.isEmpty {
-                peers.formIntersection(await cluster.holders(of: .blob(blob.digest)))
-            }
-            if !manifest.isIndex { complete.formUnion(peers) }
+        var loaded = 0
+        let lists = await ImageParts.load(root) { digest in
+            guard loaded <= Self.entryLimit, await !cluster.holders(of: .blob(digest)).isEmpty else { return nil }
+            loaded += 1
+            return await manifest(digest).flatMap(ManifestOutline.init)
         }
-        return complete
+        var holders: [Digest: [NodeID]] = [:]
+        for part in lists.flatMap(\.parts) where part.role != .unread && holders[part.digest] == nil {
+            holders[part.digest] = await cluster.holders(of: .blob(part.digest))
+        }
+        return Set(
+            holders[root, default: []].filter { peer in
+                lists.isWhole { holders[$0.digest]?.contains(peer) == true }
+            })
     }
 
     private func manifest(_ digest: Digest) async -> Manifest? {

@@ -1,4 +1,5 @@
 import ChunkStore
+import HTTPFront
 import OCI
 import PullThrough
 import RegistryCore
@@ -6,54 +7,61 @@ import Support
 
 /// Determines whether an image can be pulled from this node and its peers, without the upstream.
 struct ImageAvailability {
-    /// The platforms that an index lists, and those whose parts are all in reach. Nil stands for an image that
-    /// names no platform.
-    private struct Platforms {
-        var listed: Set<Platform?> = []
-        var pullable: Set<Platform?> = []
-    }
-
     /// Bounds the manifests that one check requests from peers.
     private static let requestLimit = 32
 
     let coordinator: FetchCoordinator
     let repository: Repository
+    /// False if the client is known to skip attestations.
+    var needsAttestations = true
 
-    /// Returns whether the image can be pulled for at least one platform.
-    func isPullable(_ digest: Digest) async -> Bool {
-        await !platforms(of: digest, holder: nil, stopsAtFirst: true).pullable.isEmpty
-    }
+    /// Returns whether some client can pull the image for at least one platform, even if it lacks its attestation.
+    func isPullable(_ digest: Digest) async -> Bool { await !platforms(of: digest, stopsAtFirst: true).isEmpty }
 
     /// Returns whether the image can be pulled by every machine that it is made for and that can pull `other`.
     /// - Parameter peer: a peer that may have parts which gossip has not announced yet.
     func isPullable(_ digest: Digest, statedBy peer: PeerName, wherever other: Digest?) async -> Bool {
         let new = await platforms(of: digest, holder: peer, stopsAtFirst: other == nil)
-        guard let other else { return !new.pullable.isEmpty }
-        let needed = await platforms(of: other, holder: nil, stopsAtFirst: false).pullable
-        return needed.isEmpty
-            || !new.pullable.isEmpty && new.pullable.isSuperset(of: needed.intersection(new.listed))
+        guard let other else { return !new.isEmpty }
+        return new.replaces(await platforms(of: other), needingAttestations: needsAttestations)
     }
 
-    private func platforms(of digest: Digest, holder: PeerName?, stopsAtFirst: Bool) async -> Platforms {
-        var (graph, result, requests) = (ImageGraph([digest], isLimited: true), Platforms(), 0)
-        while let node = graph.next() {
-            if node.isAttachment { continue }
-            if node.parent != nil { result.listed.insert(node.entry?.platform) }
-            var manifest = try? await coordinator.store.parsedManifest(node.digest)
+    /// Returns whether the client is served better with an older build than with one that has these platforms.
+    func prefers(_ older: Digest, to current: PullablePlatforms) async -> Bool {
+        guard !suffices(current) else { return false }
+        return current.yields(to: await platforms(of: older), needingAttestations: needsAttestations)
+    }
+
+    /// Returns whether no other build can serve the client better.
+    func suffices(_ platforms: PullablePlatforms) -> Bool {
+        needsAttestations ? platforms.isWhole : !platforms.isEmpty
+    }
+
+    /// - Parameter stopsAtFirst: whether one runnable platform is enough. The result then tells only whether there is one.
+    func platforms(of digest: Digest, holder: PeerName? = nil, stopsAtFirst: Bool = false) async -> PullablePlatforms {
+        var inReach: Set<Digest> = []
+        var platformManifests: Set<Digest> = []
+        var requests = 0
+        var isDone = false
+        let lists = await ImageParts.load(digest) { digest in
+            if isDone { return nil }
+            var manifest = try? await coordinator.store.parsedManifest(digest)
             if manifest == nil, requests < Self.requestLimit {
-                let isAnnounced = await cachedByPeers([node.digest]).count == 1
+                let isAnnounced = await cachedByPeers([digest]).count == 1
                 if isAnnounced || holder != nil {
                     requests += 1
-                    manifest = await manifestFromPeers(node.digest, holder: holder, isAnnounced: isAnnounced)
+                    manifest = await manifestFromPeers(digest, holder: holder, isAnnounced: isAnnounced)
                 }
             }
-            guard let manifest else { continue }
-            let blobs = graph.add(manifest, for: node).filter { !$0.isForeign }.map(\.digest)
-            guard !manifest.isIndex, await areInReach(blobs, holder: holder) else { continue }
-            result.pullable.insert(node.entry?.platform)
-            if stopsAtFirst { break }
+            guard let outline = manifest.flatMap(ManifestOutline.init) else { return nil }
+            platformManifests.formUnion(outline.entries.filter { $0.platform?.isUnknown == false }.map(\.digest))
+            let blobs = [outline.configuration].compactMap(\.self) + outline.layers
+            guard await areInReach(blobs, holder: holder) else { return outline }
+            inReach.formUnion([digest] + blobs)
+            isDone = stopsAtFirst && outline.entries.isEmpty && platformManifests.contains(digest)
+            return outline
         }
-        return result
+        return PullablePlatforms(lists) { inReach.contains($0.digest) }
     }
 
     private func manifestFromPeers(_ digest: Digest, holder: PeerName?, isAnnounced: Bool) async -> Manifest?
@@ -85,5 +93,16 @@ struct ImageAvailability {
         let names = await coordinator.peers?.cached(
             digests.map(repository.referenceName(of:)), isVerifiable: true)
         return Set(digests.filter { names?.contains(repository.referenceName(of: $0)) == true })
+    }
+}
+
+extension Request {
+    /// Whether the client is known to pull an image without its attestation: containerd, the tools of the `containers`
+    /// libraries such as podman, and docker before release 29.
+    var skipsAttestations: Bool {
+        let product = (headers["User-Agent"] ?? "").prefix { $0 != " " }.split(separator: "/")
+        guard product.count == 2 else { return false }
+        if product[0] == "docker" { return Int(product[1].prefix { $0 != "." }).map { $0 < 29 } ?? false }
+        return ["containerd", "containers", "cri-o", "libpod", "skopeo", "Buildah"].contains(product[0])
     }
 }

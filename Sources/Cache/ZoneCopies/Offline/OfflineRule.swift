@@ -33,8 +33,6 @@ package struct OfflineRule: Sendable {
         var reason: String?
         /// Whether the site has some of the content itself, and not only its description.
         var isBegun = false
-        /// Whether some platform has all of its parts, apart from its attestation.
-        var hasRunnablePlatform = false
         /// Whether the site has a configuration or layer that only a download of this image can have brought.
         var hasOwnBlob = false
         var missing: [PartKey] = []

@@ -133,21 +133,17 @@ struct HoldingsReader {
         -> Holding.Manifest?
     {
         guard let bytes = try view.document(link.digest, limit: Int(Manifest.limit)),
-            let parsed = try? Manifest(parsing: bytes), parsed.unreadable == 0,
+            let parsed = try? Manifest(parsing: bytes), let outline = ManifestOutline(parsed),
             // The name of a signed manifest has another digest than its bytes.
             let digest = try? Digest(parsing: link.name.text.split(separator: "@").last ?? "")
         else { return nil }
         var manifest = Holding.Manifest(repository: repository, digest: digest, use: use)
         manifest.isAttachment = parsed.subject != nil || digest != link.digest
         manifest.wasTagged = history.contains(PartKey(name: link.name.text))
-        manifest.configuration = parsed.config?.digest
-        // BuildKit's caches list layers in an index.
-        let blobs = parsed.layers + parsed.manifests.filter { !MediaType.isManifest($0.mediaType) }
-        manifest.layers = blobs.filter { !$0.isForeign }.map(\.digest)
-        manifest.entries = parsed.manifests.filter { MediaType.isManifest($0.mediaType) }.map { entry in
-            Holding.Manifest.Entry(
-                entry.digest, platform: entry.platform?.label,
-                attested: entry.attestedDigest.flatMap { try? Digest(parsing: $0) })
+        manifest.configuration = outline.configuration
+        manifest.layers = outline.layers
+        manifest.entries = outline.entries.map {
+            Holding.Manifest.Entry($0.digest, platform: $0.platform?.label, attested: $0.attested)
         }
         if let configuration = manifest.configuration {
             manifest.platform = try view.document(configuration, limit: 1 << 20)

@@ -35,6 +35,9 @@ public struct Platform: Hashable, Sendable, CustomStringConvertible {
 
     public var description: String { "\(os)/\(architecture)" + (variant.map { "/\($0)" } ?? "") }
 
+    /// Whether it marks an entry that runs nowhere, such as a BuildKit attestation.
+    package var isUnknown: Bool { os == "unknown" || architecture == "unknown" }
+
     /// The platform with the names that indexes use, normalized as in containerd. A default variant becomes
     /// nil.
     var normalized: Platform {
@@ -84,8 +87,10 @@ public struct Platform: Hashable, Sendable, CustomStringConvertible {
 
     /// Returns the index entries that a machine of this platform would select. A platform without a variant
     /// selects all variants.
-    package func choice(of entries: [Descriptor]) -> [Descriptor] {
-        let known = entries.compactMap { entry in entry.platform.map { (entry, $0.normalized) } }
+    package func choice(of entries: [Descriptor]) -> [Descriptor] { choice(of: entries, by: \.platform) }
+
+    package func choice<Entry>(of entries: [Entry], by platformOf: (Entry) -> Platform?) -> [Entry] {
+        let known = entries.compactMap { entry in platformOf(entry).map { (entry, $0.normalized) } }
             .filter { $0.1.os == normalized.os && runs(on: $0.1.osVersion) }
         if normalized.variant == nil {
             let all = known.filter { $0.1.architecture == normalized.architecture }

@@ -8,7 +8,7 @@ struct CachedImage: Sendable, Equatable {
     var platforms: [String] = []
     /// The partly cached platforms.
     var partial: [String] = []
-    /// Whether everything that one machine needs to run the image is cached.
+    /// Whether every platform that was pulled is fully cached.
     var isWhole = false
     /// The cached bytes of all manifests and blobs of the image, counting each blob once.
     var bytes: Int64 = 0
@@ -21,6 +21,7 @@ struct CachedImageReader {
 
     private let view: StoreView
     private var manifests: [Digest: Manifest] = [:]
+    private var invalid: Set<Digest> = []
     private var cachedBytes = 0
     private var sizes: [Digest: Int64?] = [:]
     private var images: [Digest: CachedImage] = [:]
@@ -33,7 +34,9 @@ struct CachedImageReader {
         guard let bytes = try view.document(digest, limit: Int(Manifest.limit)) else { return nil }
         if cachedBytes > Self.cacheByteLimit { (manifests, cachedBytes) = ([:], 0) }
         cachedBytes += bytes.count
-        manifests[digest] = try (try? Manifest(parsing: bytes)) ?? Manifest(parsing: "{}".utf8)
+        let parsed = try? Manifest(parsing: bytes)
+        if parsed == nil { invalid.insert(digest) }
+        manifests[digest] = try parsed ?? Manifest(parsing: "{}".utf8)
         return manifests[digest]
     }
 
@@ -61,34 +64,25 @@ struct CachedImageReader {
 
     mutating func image(_ digest: Digest) throws -> CachedImage {
         if let known = images[digest] { return known }
-        var (image, graph) = (CachedImage(), ImageGraph([digest]))
-        var lacksPart = false
-        while let node = graph.next() {
-            guard let manifest = try manifest(node.digest) else {
-                let isCachedBlob = try node.isBlob && size(node.digest) != nil
-                if !node.isAttachment, !isCachedBlob { lacksPart = true }
-                continue
-            }
-            let blobs = graph.add(manifest, for: node)
-            guard manifest.manifests.isEmpty else { continue }
-            let isWhole = try blobs.allSatisfy { try $0.isForeign || size($0.digest) != nil }
-            if isWhole { image.isWhole = true }
-            if node.isAttachment { continue }
-            if !isWhole { lacksPart = true }
-            guard let name = try (node.entry?.platform ?? platform(of: manifest))?.label else { continue }
+        var image = CachedImage()
+        for part in try contents(of: digest) { image.bytes += try size(part) ?? 0 }
+        let lists = try ImageParts.list(of: digest) { digest in
+            try manifest(digest).flatMap { invalid.contains(digest) ? nil : ManifestOutline($0) }
+        }
+        image.isWhole = try lists.isWhole { try size($0.digest) != nil }
+        for list in lists where list.digests(.unread).isEmpty {
+            guard let name = try (list.platform ?? platform(of: list))?.label else { continue }
+            let isWhole = try list.isWhole { try size($0.digest) != nil }
             if isWhole, !image.platforms.contains(name) { image.platforms.append(name) }
             if !isWhole, !image.partial.contains(name) { image.partial.append(name) }
         }
-        for part in graph.digests { image.bytes += try size(part) ?? 0 }
-        // One platform is enough for a machine. Without one, a client may need any part.
-        image.isWhole = image.isWhole && !lacksPart || !image.platforms.isEmpty
         images[digest] = image
         return image
     }
 
-    private func platform(of manifest: Manifest) throws -> Platform? {
-        guard let config = manifest.config else { return nil }
-        return try view.document(config.digest, limit: 1 << 20).flatMap { Platform(configuration: $0) }
+    private func platform(of list: ImageParts) throws -> Platform? {
+        guard let config = list.digests(.configuration).first else { return nil }
+        return try view.document(config, limit: 1 << 20).flatMap { Platform(configuration: $0) }
     }
 }
 
@@ -101,7 +95,7 @@ extension Platform {
                 && text.utf8.allSatisfy { (0x21...0x7e).contains($0) && $0 != UInt8(ascii: ",") }
                 ? text : nil
         }
-        guard os != "unknown", architecture != "unknown", printable(architecture) != nil else { return nil }
+        guard !isUnknown, printable(architecture) != nil else { return nil }
         return Platform(
             os: printable(os) ?? "linux", architecture: architecture, variant: variant.flatMap(printable)
         ).description

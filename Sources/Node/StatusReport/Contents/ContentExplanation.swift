@@ -17,7 +17,7 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
 
     /// The name as `edgenode ls` shows it.
     package var name: String
-    /// Whether everything that one client needs is cached.
+    /// Whether the content is whole: for an image, every platform that was pulled.
     package var complete = false
     /// For an image without a tag or a module without a version, the first 100 cached names. `heldCount` is
     /// the total.
