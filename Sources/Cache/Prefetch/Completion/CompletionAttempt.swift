@@ -24,6 +24,8 @@ struct CompletionAttempt {
 
     /// On a metered link, the largest part other than a layer that is fetched.
     private static let meteredLimit: Int64 = 1 << 20
+    /// The same on other links, for an image that was not pulled.
+    private static let smallLimit = ImageGraph.Limits.attachmentBytes
     /// How often a job looks whether its registry may be asked again. That causes no traffic.
     private static let pollInterval = Duration.seconds(5)
 
@@ -46,10 +48,23 @@ struct CompletionAttempt {
 
     private var store: ChunkStore { prefetcher.store }
 
-    /// Whether the zone lacks a part that this node may fetch. It sends no request.
+    /// Whether the zone lacks a part that this node may fetch. It sends no request to the registry.
     func isNeeded() async throws -> Bool {
         let survey = try await examine([image.manifest] + image.attestations)
-        return await !wanted(survey.manifests + survey.missing).isEmpty
+        guard await !wanted(survey.manifests + survey.missing).isEmpty else { return false }
+        return image.fetchesLayers ? true : try await hasLayers()
+    }
+
+    /// Whether the zone has the layers of the image's own manifest, and there is at least one.
+    private func hasLayers() async throws -> Bool {
+        var manifest = try await store.parsedManifest(image.manifest)
+        if manifest == nil { manifest = await environment.neighborsManifest(image.manifest, image.repository)?.manifest }
+        let outline = manifest.flatMap(ManifestOutline.init)
+        let layers = ImageParts.list(of: image.manifest) { _ in outline }.flatMap { $0.digests(.layer) }
+        var absent: [Digest] = []
+        for layer in Set(layers) where try await store.holding(layer) == nil { absent.append(layer) }
+        let held = await environment.heldByNeighbors(absent, image.repository)
+        return !layers.isEmpty && held.count == absent.count
     }
 
     /// - Parameter mayContinue: called before each part. It returns false if the client is pulling again.
@@ -64,7 +79,7 @@ struct CompletionAttempt {
                 {
                     // Clients cannot get this part from the registry either.
                     logger.info("cannot complete \(image.reference): \(failure)")
-                    return .finished
+                    if manifest == image.manifest { return .finished }
                 }
             }
             if fetchedBytes > 0 {
@@ -105,19 +120,13 @@ struct CompletionAttempt {
     /// Returns the parts that no neighbor has, and that the link may carry.
     private func wanted(_ parts: [Prefetcher.Part]) async -> [Prefetcher.Part] {
         let affordable = parts.filter { part in
-            !environment.isMetered || part.isStored || !part.isLayer && part.size <= Self.meteredLimit
+            if part.isStored, image.fetchesLayers || !part.isLayer { return true }
+            if image.fetchesLayers, !environment.isMetered { return true }
+            return !part.isLayer && part.size <= (environment.isMetered ? Self.meteredLimit : Self.smallLimit)
         }
         guard !affordable.isEmpty else { return [] }
-        let now = StoreClock.system.now
-        let links = affordable.compactMap { part in
-            part.digest.map {
-                Reference(
-                    name: part.name, digest: $0, size: part.size, learned: now, checked: now,
-                    origin: .upstream(image.repository.registry.text), verified: .verified, access: .public)
-            }
-        }
-        let held = await environment.heldByNeighbors(links)
-        return affordable.filter { !held.contains($0.name) }
+        let held = await environment.heldByNeighbors(affordable.compactMap(\.digest), image.repository)
+        return affordable.filter { $0.digest.map(held.contains) != true }
     }
 
     /// Fetches the first of the parts if all of them fit, because some would be of no use.

@@ -24,6 +24,8 @@ package struct CompletionQueue: Sendable {
             var attestations: [String]
             var includesPrivate: Bool
             var pulledAt: Int64
+            /// Nil means true.
+            var fetchesLayers: Bool?
         }
 
         var version = 1
@@ -51,6 +53,7 @@ package struct CompletionQueue: Sendable {
             var image = PulledImage(
                 reference.repository, manifest: digest,
                 rights: PullRights(includesPrivate: entry.includesPrivate))
+            image.fetchesLayers = entry.fetchesLayers ?? true
             image.attestations = try entry.attestations.prefix(PulledImage.attestationLimit).map {
                 try Digest(parsing: $0)
             }
@@ -62,17 +65,28 @@ package struct CompletionQueue: Sendable {
         let images = jobs.values.filter(\.isSaved).map { job in
             Saved.Image(
                 image: "\(job.image.reference)", attestations: job.image.attestations.map { "\($0)" },
-                includesPrivate: job.image.rights.includesPrivate, pulledAt: job.pulledAt)
+                includesPrivate: job.image.rights.includesPrivate, pulledAt: job.pulledAt,
+                fetchesLayers: job.image.fetchesLayers ? nil : false)
         }
         return Saved(images: images.sorted { $0.image < $1.image })
     }
 
-    /// Adds a job, or replaces that of the same image. A full queue loses its oldest job.
-    mutating func add(_ job: Job) {
-        var job = job
+    /// Adds a job, or replaces that of the same image, which keeps its attestations. A full queue loses its oldest job.
+    mutating func add(_ added: Job) {
+        var job = added
         if let earlier = jobs[job.image.reference] {
+            var image = job.image
+            image.add(attestations: earlier.image.attestations)
+            if !image.fetchesLayers {
+                // A client that only looks neither ends a backoff nor takes the place of one that has pulled.
+                if Set(image.attestations) == Set(earlier.image.attestations) { return }
+                if earlier.image.fetchesLayers {
+                    job = earlier
+                    job.due = added.due
+                }
+            }
             if earlier.pull != job.pull { job.pull = nil }
-            if job.image.attestations.isEmpty { job.image.attestations = earlier.image.attestations }
+            job.image.attestations = image.attestations
         } else if jobs.count >= Self.limit,
             let oldest = jobs.min(by: { $0.value.pulledAt < $1.value.pulledAt })
         {

@@ -29,19 +29,24 @@ package final class ImageCompleter: Sendable {
         let directory: RegistryDirectory
         let isMetered: Bool
         let registry: @Sendable (RegistryHost) -> RegistryState
-        let heldByNeighbors: @Sendable ([Reference]) async -> Set<ReferenceName>
+        let heldByNeighbors: @Sendable ([Digest], Repository) async -> Set<Digest>
+        let neighborsManifest: @Sendable (Digest, Repository) async -> (manifest: Manifest, size: Int64)?
 
-        /// - Parameter heldByNeighbors: returns the names that another node could serve during an outage.
+        /// - Parameters:
+        ///   - heldByNeighbors: returns the parts of a repository that another node could serve during an outage.
+        ///   - neighborsManifest: reads a manifest from such a node, without storing it.
         package init(
             content: @escaping @Sendable (PullRights) -> any ContentService, directory: RegistryDirectory,
             isMetered: Bool, registry: @escaping @Sendable (RegistryHost) -> RegistryState,
-            heldByNeighbors: @escaping @Sendable ([Reference]) async -> Set<ReferenceName>
+            heldByNeighbors: @escaping @Sendable ([Digest], Repository) async -> Set<Digest>,
+            neighborsManifest: @escaping @Sendable (Digest, Repository) async -> (manifest: Manifest, size: Int64)?
         ) {
             self.content = content
             self.directory = directory
             self.isMetered = isMetered
             self.registry = registry
             self.heldByNeighbors = heldByNeighbors
+            self.neighborsManifest = neighborsManifest
         }
     }
 
@@ -86,7 +91,7 @@ package final class ImageCompleter: Sendable {
         await watchPulls {
             let (quiet, delay) = pulls.takeQuietPulls(isFinal: false)
             for (key, pull) in quiet {
-                for image in await settle(pull, of: key).pulled { await report(image) }
+                for image in await settle(pull, of: key, nil).pulled { await report(image) }
             }
             return delay
         }
@@ -103,8 +108,8 @@ package final class ImageCompleter: Sendable {
         }
     }
 
-    private func settle(_ pull: ObservedPull, of key: PullTracker.Key) async -> ObservedPull.Outcome {
-        let documents = await StoreUse.unrecorded { await self.documents(of: pull, in: key.repository) }
+    private func settle(_ pull: ObservedPull, of key: PullTracker.Key, _ environment: Environment?) async -> ObservedPull.Outcome {
+        let documents = await StoreUse.unrecorded { await self.documents(of: pull, in: key.repository, environment) }
         let (outcome, settled) = pull.outcome(documents, preferring: platform)
         pulls.forget(settled, of: key)
         return outcome
@@ -124,34 +129,45 @@ package final class ImageCompleter: Sendable {
     }
 
     private func examine(_ pull: ObservedPull, of key: PullTracker.Key, _ environment: Environment) async {
-        let outcome = await settle(pull, of: key)
+        let outcome = await settle(pull, of: key, environment)
         queue.update { $0.withdraw(outcome.abandoned, of: key) }
-        for image in outcome.pulled {
+        for image in outcome.pulled + outcome.seen {
             let attempt = CompletionAttempt(image, store: store, environment: environment, logger: logger)
-            guard (try? await attempt.isNeeded()) ?? true else { continue }
+            guard (try? await attempt.isNeeded()) ?? image.fetchesLayers else { continue }
             let link = try? await store.peekReference(image.repository.referenceName(of: image.manifest))
             let job = CompletionQueue.Job(
-                image: image, pulledAt: StoreClock.system.milliseconds(), pull: key,
+                image: image, pulledAt: StoreClock.system.milliseconds(), pull: image.fetchesLayers ? key : nil,
                 isSaved: image.rights.credential == nil || link?.access == .public, due: .now)
             queue.update { $0.add(job) }
         }
     }
 
-    /// Reads the manifests that a client has requested, and the stored entries of those that are indexes.
-    private func documents(of pull: ObservedPull, in repository: Repository) async -> [Digest: Manifest] {
+    /// Reads the manifests that a client has requested, and the zone's platforms of those that are indexes.
+    private func documents(of pull: ObservedPull, in repository: Repository, _ environment: Environment?) async
+        -> [Digest: Manifest]
+    {
         var documents: [Digest: Manifest] = [:]
         var pending = pull.requestedManifests[...]
         var seen = Set(pending)
+        var attested: Set<String> = []
         var bytes: Int64 = 0
         while bytes < Self.documentBytes, let digest = pending.popFirst() {
-            guard let link = try? await store.peekReference(repository.referenceName(of: digest)),
-                link.isOfManifest, let manifest = try? await store.parsedManifest(link.digest)
-            else { continue }
+            var found: (manifest: Manifest, size: Int64)?
+            if let link = try? await store.peekReference(repository.referenceName(of: digest)) {
+                if link.isOfManifest, let own = try? await store.parsedManifest(link.digest) { found = (own, link.size) }
+            } else if attested.contains("\(digest)") {
+                // containerd requests only the index of a rebuild, perhaps from another node than the platform's manifest.
+                found = await environment?.neighborsManifest(digest, repository)
+            }
+            guard let (manifest, size) = found else { continue }
             documents[digest] = manifest
-            bytes += link.size
-            for entry in manifest.manifests
-            where entry.attestedDigest == nil && seen.count < Self.documentLimit {
-                if seen.insert(entry.digest).inserted { pending.append(entry.digest) }
+            bytes += size
+            for entry in manifest.manifests where seen.count < Self.documentLimit {
+                if let subject = entry.attestedDigest {
+                    attested.insert(subject)
+                } else if seen.insert(entry.digest).inserted {
+                    pending.append(entry.digest)
+                }
             }
         }
         return documents

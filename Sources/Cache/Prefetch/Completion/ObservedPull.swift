@@ -20,13 +20,15 @@ package struct ObservedPull: Sendable {
     package struct Outcome: Sendable, Equatable {
         /// The images that the client has pulled.
         package var pulled: [PulledImage] = []
+        /// The other images and artifacts that the client has dealt with since the last outcome.
+        package var seen: [PulledImage] = []
         /// The manifests of which the client has left a layer unfinished.
         package var abandoned: Set<Digest> = []
     }
 
     private struct FetchedManifest {
         /// The positions of the first and the latest request among this pull's events.
-        let first: Int
+        var first: Int
         var last: Int
         var rights: PullRights
         /// Whether a client node has reported a pull of this image, which has not been examined yet.
@@ -48,10 +50,12 @@ package struct ObservedPull: Sendable {
     private struct Candidate {
         var image: PulledImage
         let manifest: Manifest
-        let fetched: FetchedManifest
+        var fetched: FetchedManifest
         /// False if the client has requested only the index, because it already had the manifest.
         let isRequested: Bool
         var isPreferred = false
+        /// The position of the latest request for the manifest or for an index that lists it.
+        var lastListed = 0
     }
 
     private static let manifestLimit = 256
@@ -61,7 +65,9 @@ package struct ObservedPull: Sendable {
     private let repository: Repository
     private var manifests: [Digest: FetchedManifest] = [:]
     private var blobs: [Digest: RequestedBlob] = [:]
-    private var events = 0
+    private(set) var events = 0
+    /// The events that an outcome has covered.
+    var examinedEvents = 0
     /// Whether a request was not recorded, so that an unfinished layer could go unnoticed.
     private var isIncomplete = false
 
@@ -72,18 +78,21 @@ package struct ObservedPull: Sendable {
     /// The manifests and indexes that the client has requested.
     var requestedManifests: [Digest] { Array(manifests.keys) }
 
-    package mutating func noteManifest(_ digest: Digest, rights: PullRights) {
+    /// - Returns: whether this is the first request for the manifest.
+    @discardableResult
+    package mutating func noteManifest(_ digest: Digest, rights: PullRights) -> Bool {
         events += 1
         if let known = manifests.index(forKey: digest) {
             manifests.values[known].last = events
             manifests.values[known].rights = rights
-            return
+            return false
         }
         if manifests.count >= Self.manifestLimit {
             // Each of the kept manifests has an event of its own, so this removes at least half of them.
             manifests = manifests.filter { events - $0.value.last < Self.manifestLimit / 2 }
         }
         manifests[digest] = FetchedManifest(first: events, last: events, rights: rights)
+        return true
     }
 
     /// Notes that the image of a requested manifest was pulled, even if none of its layers is requested here.
@@ -110,7 +119,7 @@ package struct ObservedPull: Sendable {
 
     /// Decides which images were pulled. Each whole layer is attributed to one image: the one that explains most of
     /// the received blobs, and among equals a requested one, one for `platform`, and then the most recent.
-    /// - Parameter documents: the content of the requested manifests, and of the entries of those that are indexes.
+    /// - Parameter documents: the content of the requested manifests, and of the platforms of those that are indexes.
     /// - Returns: also the blobs and reports of the pulled images, which `forget` must remove so that they count only once.
     package func outcome(_ documents: [Digest: Manifest], preferring platform: Platform) -> (
         Outcome, settled: Set<Digest>
@@ -118,7 +127,8 @@ package struct ObservedPull: Sendable {
         var outcome = Outcome()
         var attributed: Set<Digest> = []
         var settled: Set<Digest> = []
-        var candidates = candidates(documents, preferring: platform)
+        let all = candidates(documents, preferring: platform)
+        var candidates = all.filter(\.manifest.isRunnableImage)
         let reported = candidates.filter { $0.isRequested && $0.fetched.isReported }.map(\.image)
         while !isIncomplete {
             let scored = candidates.map { ($0, received(of: $0, excluding: attributed)) }.filter { _, blobs in
@@ -133,6 +143,8 @@ package struct ObservedPull: Sendable {
         }
         outcome.pulled += reported.filter { !outcome.pulled.contains($0) }
         settled.formUnion(reported.map(\.manifest))
+        outcome.seen = all.filter { hasNews($0) && !outcome.pulled.contains($0.image) }.map(\.image)
+        for index in outcome.seen.indices { outcome.seen[index].fetchesLayers = false }
         for (digest, manifest) in documents where hasUnfinishedLayer(manifest) && !settled.contains(digest) {
             outcome.abandoned.insert(digest)
         }
@@ -156,6 +168,11 @@ package struct ObservedPull: Sendable {
         return key(a.0, a.1) < key(b.0, b.1)
     }
 
+    private func hasNews(_ candidate: Candidate) -> Bool {
+        candidate.lastListed > examinedEvents
+            || candidate.manifest.layers.contains { blobs[$0.digest]?.last ?? 0 > examinedEvents }
+    }
+
     private func hasUnfinishedLayer(_ manifest: Manifest) -> Bool {
         manifest.layers.contains { !$0.isForeign && blobs[$0.digest]?.isUnfinished($0) == true }
     }
@@ -172,26 +189,26 @@ package struct ObservedPull: Sendable {
 
     private func candidates(_ documents: [Digest: Manifest], preferring platform: Platform) -> [Candidate] {
         var found: [Digest: Candidate] = [:]
-        func add(_ digest: Digest, after fetched: FetchedManifest) {
-            guard found[digest] == nil, let manifest = documents[digest], manifest.isRunnableImage else {
-                return
-            }
-            let own = manifests[digest]
-            found[digest] = Candidate(
-                image: PulledImage(repository, manifest: digest, rights: (own ?? fetched).rights),
-                manifest: manifest, fetched: own ?? fetched, isRequested: own != nil)
-        }
-        // A newer index replaces the attestations of an older one that lists the same manifest.
-        for (digest, fetched) in manifests.sorted(by: { $0.value.last < $1.value.last }) {
-            add(digest, after: fetched)
-            guard let index = documents[digest], index.isIndex else { continue }
-            let preferred = Set(platform.choice(of: index.manifests).map(\.digest))
-            let attestations = Dictionary(grouping: index.manifests, by: \.attestedDigest)
-            for entry in index.manifests where entry.attestedDigest == nil && documents[entry.digest] != nil {
-                add(entry.digest, after: fetched)
-                found[entry.digest]?.isPreferred = preferred.contains(entry.digest)
-                found[entry.digest]?.image.attestations = attestations["\(entry.digest)", default: []]
-                    .prefix(PulledImage.attestationLimit).map(\.digest)
+        let outlines = documents.compactMapValues(ManifestOutline.init)
+        for (root, fetched) in manifests.sorted(by: { $0.value.last > $1.value.last }) {
+            let lists = ImageParts.list(of: root) { outlines[$0] }
+            let preferred = platform.choice(of: lists, by: \.platform).map(\.platform)
+            for list in lists {
+                for digest in list.digests(.manifest) {
+                    guard let manifest = documents[digest], !manifest.isIndex, !manifest.mayBeSignature
+                    else { continue }
+                    let own = manifests[digest]
+                    var candidate =
+                        found[digest]
+                        ?? Candidate(
+                            image: PulledImage(repository, manifest: digest, rights: (own ?? fetched).rights),
+                            manifest: manifest, fetched: own ?? fetched, isRequested: own != nil,
+                            lastListed: fetched.last)
+                    if own == nil, fetched.first < candidate.fetched.first { candidate.fetched.first = fetched.first }
+                    if preferred.contains(list.platform) { candidate.isPreferred = true }
+                    candidate.image.add(attestations: list.attestations)
+                    found[digest] = candidate
+                }
             }
         }
         return Array(found.values)

@@ -21,9 +21,11 @@ package final class PullTracker: Sendable {
     private struct Entry {
         var pull: ObservedPull
         var lastRequest: Instant
+        /// The last time at which `hasNews` was set.
+        var lastNews: Instant
         /// The number of blobs that are being sent.
         var transfers = 0
-        /// Whether the client has received something since the pull was last examined.
+        /// Whether the client has received something new since the pull was last examined.
         var hasNews = false
     }
 
@@ -35,6 +37,8 @@ package final class PullTracker: Sendable {
 
     /// A pull has ended, or paused, when no blob has been in transfer for this long.
     private static let quietTime = Duration.seconds(1)
+    /// A repeated request for a manifest is news only after this long, so that polling causes little work.
+    private static let repetitionTime = Duration.seconds(60)
     /// How long after its last request a pull is forgotten.
     private static let lifetime = Duration.seconds(600)
     /// The most manifests and blobs of all pulls.
@@ -52,20 +56,23 @@ package final class PullTracker: Sendable {
 
     package func noteManifest(_ digest: Digest, of key: Key, rights: PullRights) {
         let now = Instant.now
-        let isFirst = state.withLock { state in
-            let isFirst = state.entries.isEmpty
+        let becomesDue = state.withLock { state in
             if state.count >= Self.countLimit { removeOlderHalf(&state) }
             var entry =
                 state.entries.removeValue(forKey: key)
-                ?? Entry(pull: ObservedPull(of: key.repository), lastRequest: now)
+                ?? Entry(pull: ObservedPull(of: key.repository), lastRequest: now, lastNews: now)
+            let hadNews = entry.hasNews
             state.count -= entry.pull.count
-            entry.pull.noteManifest(digest, rights: rights)
+            if entry.pull.noteManifest(digest, rights: rights) || now - entry.lastNews > Self.repetitionTime {
+                entry.hasNews = true
+                entry.lastNews = now
+            }
             entry.lastRequest = now
             state.count += entry.pull.count
             state.entries[key] = entry
-            return isFirst
+            return entry.hasNews && !hadNews
         }
-        if isFirst { changes.update { $0 += 1 } }
+        if becomesDue { changes.update { $0 += 1 } }
     }
 
     /// Notes a client node's report of a pull. `noteManifest` must precede it.
@@ -97,6 +104,7 @@ package final class PullTracker: Sendable {
                 entry.pull.noteBlob(digest, delivery)
                 entry.hasNews = true
                 entry.lastRequest = .now
+                entry.lastNews = entry.lastRequest
                 entry.transfers = max(0, entry.transfers - 1)
                 return (entry.pull.count - count, !hadNews)
             }
@@ -121,11 +129,12 @@ package final class PullTracker: Sendable {
             var quiet: [(Key, ObservedPull)] = []
             var delay = Self.lifetime
             for (key, entry) in state.entries {
-                let idle = entry.transfers > 0 ? .zero : now - entry.lastRequest
-                if idle >= Self.lifetime {
+                let idle = entry.transfers > 0 ? .zero : now - entry.lastNews
+                if entry.transfers == 0, now - entry.lastRequest >= Self.lifetime {
                     remove(key, from: &state)
                 } else if entry.hasNews, entry.transfers == 0, isFinal || idle >= Self.quietTime {
                     state.entries[key]?.hasNews = false
+                    state.entries[key]?.pull.examinedEvents = entry.pull.events
                     quiet.append((key, entry.pull))
                 } else if entry.hasNews {
                     delay = min(delay, max(Self.quietTime - idle, Self.quietTime / 4))

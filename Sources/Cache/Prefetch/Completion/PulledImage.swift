@@ -15,16 +15,18 @@ package struct PullRights: Sendable, Equatable {
     }
 }
 
-/// One platform of an image that a client has pulled.
+/// One platform of an image that a client has pulled, or a platform or artifact whose manifest it has requested.
 package struct PulledImage: Sendable, Equatable {
-    /// BuildKit makes one attestation for each platform.
-    static let attestationLimit = 4
+    /// Several indexes may list the same manifest, each with an attestation of its own.
+    static let attestationLimit = 16
 
     package let repository: Repository
     package let manifest: Digest
-    /// The manifests of BuildKit's attestations, as the index lists them for the platform.
+    /// The manifests of BuildKit's attestations, as the indexes list them for the platform, the newest first.
     package var attestations: [Digest] = []
     package var rights: PullRights
+    /// False unless the client has pulled it. Only the small parts are fetched then, and only if the zone has all layers.
+    package var fetchesLayers = true
 
     init(_ repository: Repository, manifest: Digest, rights: PullRights) {
         self.repository = repository
@@ -33,4 +35,10 @@ package struct PulledImage: Sendable, Equatable {
     }
 
     var reference: ImageReference { ImageReference(repository, tag: nil, digest: manifest) }
+
+    /// Adds attestations after its own.
+    mutating func add(attestations older: [Digest]) {
+        let all = attestations + older.filter { !attestations.contains($0) }
+        attestations = Array(all.prefix(Self.attestationLimit))
+    }
 }

@@ -26,7 +26,8 @@ extension ServingComponents {
                 ImageCompleter.RegistryState(
                     isAsked: client.isAsked(host) && !client.isRateLimited(host),
                     isQuotaLow: client.quota(at: host)?.isLow ?? false)
-            }, heldByNeighbors: { await zone?.heldByNeighbors($0) ?? [] })
+            }, heldByNeighbors: { await zone?.heldByNeighbors($0, of: $1) ?? [] },
+            neighborsManifest: { await zone?.neighborsManifest($0, of: $1) })
         await completer.run(environment)
     }
 }

@@ -5,6 +5,7 @@ import Holds
 import NodeCluster
 import NodeConfig
 import NodeLogging
+import OCI
 import Prefetch
 import ProxyFront
 import PullThrough
@@ -16,6 +17,7 @@ import ZoneCopies
 /// The components that make the stores of a zone one cache (Sources/Cache/copies.md). They last for the node's
 /// whole run.
 struct ZoneComponents: Sendable {
+    private let coordinator: FetchCoordinator
     private let view: ZoneView
     private let eviction: ZoneEviction
     private let copier: ZoneCopier
@@ -29,6 +31,7 @@ struct ZoneComponents: Sendable {
         pins: ManagedPins, hasOutage: @escaping @Sendable () -> Bool,
         intake: @escaping @Sendable () -> (any CopyIntake)?
     ) {
+        coordinator = persistent.coordinator
         let logger = persistent.output.logger("copies")
         let isOneSite =
             switch configuration.mode.cluster {
@@ -57,9 +60,24 @@ struct ZoneComponents: Sendable {
         view.rule = CopyRule(copies: configuration.cluster.copies)
     }
 
-    /// Returns the names of those references that a neighbor could serve during an outage.
-    func heldByNeighbors(_ references: [Reference]) async -> Set<ReferenceName> {
-        Set(zip(references, await view.holders(of: references)).filter { !$1.isEmpty }.map(\.0.name))
+    /// Returns those parts of a repository that a neighbor could serve during an outage.
+    func heldByNeighbors(_ parts: [Digest], of repository: Repository) async -> Set<Digest> {
+        let now = coordinator.clock.now
+        let links = parts.map {
+            Reference(
+                name: repository.referenceName(of: $0), digest: $0, size: 0, learned: now, checked: now,
+                origin: .upstream(repository.registry.text), verified: .verified, access: .public)
+        }
+        return Set(zip(parts, await view.holders(of: links)).filter { !$1.isEmpty }.map(\.0))
+    }
+
+    /// Reads a manifest that a neighbor has, without storing it.
+    func neighborsManifest(_ digest: Digest, of repository: Repository) async -> (manifest: Manifest, size: Int64)? {
+        guard await !heldByNeighbors([digest], of: repository).isEmpty,
+            let file = await coordinator.peers?.whole(repository.ask(for: digest), limit: Int(Manifest.limit), waits: false),
+            Digest(digest.algorithm, of: file.bytes) == digest
+        else { return nil }
+        return (try? Manifest(parsing: file.bytes)).map { ($0, Int64(file.bytes.count)) }
     }
 
     /// Runs until the task is canceled, and does not use the store afterwards.
