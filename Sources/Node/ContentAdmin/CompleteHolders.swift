@@ -40,7 +40,9 @@ struct CompleteHolders {
     private func holders(of root: Digest) async -> Set<NodeID> {
         var loaded = 0
         let lists = await ImageParts.load(root) { digest in
-            guard loaded <= Self.entryLimit, await !cluster.holders(of: .blob(digest)).isEmpty else { return nil }
+            guard loaded <= Self.entryLimit, await !cluster.holders(of: .blob(digest)).isEmpty else {
+                return nil
+            }
             loaded += 1
             return await manifest(digest).flatMap(ManifestOutline.init)
         }

@@ -16,7 +16,9 @@ struct ImageAvailability {
     var needsAttestations = true
 
     /// Returns whether some client can pull the image for at least one platform, even if it lacks its attestation.
-    func isPullable(_ digest: Digest) async -> Bool { await !platforms(of: digest, stopsAtFirst: true).isEmpty }
+    func isPullable(_ digest: Digest) async -> Bool {
+        await !platforms(of: digest, stopsAtFirst: true).isEmpty
+    }
 
     /// Returns whether the image can be pulled by every machine that it is made for and that can pull `other`.
     /// - Parameter peer: a peer that may have parts which gossip has not announced yet.
@@ -38,7 +40,9 @@ struct ImageAvailability {
     }
 
     /// - Parameter stopsAtFirst: whether one runnable platform is enough. The result then tells only whether there is one.
-    func platforms(of digest: Digest, holder: PeerName? = nil, stopsAtFirst: Bool = false) async -> PullablePlatforms {
+    func platforms(of digest: Digest, holder: PeerName? = nil, stopsAtFirst: Bool = false) async
+        -> PullablePlatforms
+    {
         var inReach: Set<Digest> = []
         var platformManifests: Set<Digest> = []
         var requests = 0
@@ -54,10 +58,10 @@ struct ImageAvailability {
                 }
             }
             guard let outline = manifest.flatMap(ManifestOutline.init) else { return nil }
-            platformManifests.formUnion(outline.entries.filter { $0.platform?.isUnknown == false }.map(\.digest))
-            let blobs = [outline.configuration].compactMap(\.self) + outline.layers
-            guard await areInReach(blobs, holder: holder) else { return outline }
-            inReach.formUnion([digest] + blobs)
+            platformManifests.formUnion(
+                outline.entries.filter { $0.platform?.isUnknown == false }.map(\.digest))
+            guard await areInReach(outline.blobs, holder: holder) else { return outline }
+            inReach.formUnion([digest] + outline.blobs)
             isDone = stopsAtFirst && outline.entries.isEmpty && platformManifests.contains(digest)
             return outline
         }

@@ -16,6 +16,8 @@ private struct Site {
     var members = ["a", "b", "c"].map { OfflineRule.Member(name: $0, isTrusted: true, mayHavePrivate: true) }
     var unknown: [NodeStatus.Survival.Unknown] = []
     var use = Holding.Use(time: now - 1000, isPrivate: false)
+    var isHosted = false
+    var reportsSizes = true
 
     static func digest(_ name: String) -> Digest { Digest(of: Array(name.utf8)) }
 
@@ -40,6 +42,10 @@ private struct Site {
         manifest.entries = entries
         manifest.configuration = configuration.map(Self.digest)
         manifest.wasTagged = wasTagged
+        manifest.isHosted = isHosted
+        if reportsSizes {
+            manifest.sizes = Array(repeating: 100, count: 1 + layers.count + (configuration == nil ? 0 : 1))
+        }
         add(.manifest(manifest), at: nodes)
     }
 
@@ -167,6 +173,75 @@ private struct Site {
         site.tag("new", previous: "old", time: Site.now, at: [0])
         #expect(site.item().state == .safe)
         #expect(site.item().reason?.hasPrefix("serves the previous build") == true)
+    }
+
+    @Test func aBuildWithoutItsAttestationYieldsOnlyToAWholeOne() {
+        var site = Site()
+        for build in ["old", "new"] {
+            let entries: [Holding.Manifest.Entry] = [
+                .init(Site.digest("amd"), platform: "linux/amd64"),
+                .init(Site.digest("about \(build)"), attested: Site.digest("amd")),
+            ]
+            site.manifest(build, entries: entries, at: [0, 1])
+        }
+        site.manifest("amd", layers: ["layer"], at: [0, 1])
+        site.blobs("layer", at: [0, 1])
+        site.tag("new", previous: "old", at: [0, 1])
+        #expect(site.item().reason == "linux/amd64 lacks its attestation")
+        site.manifest("about old", at: [0, 1])
+        #expect(site.item().state == .safe)
+        #expect(site.item().reason?.hasPrefix("serves the previous build") == true)
+    }
+
+    /// Returns the reasons for a tag, its manifest and its layer at these nodes. Each member has room for them.
+    private func risks(at nodes: [Int] = [0], _ change: (inout Site) -> Void = { _ in }) -> [String: Int64] {
+        var site = Site()
+        for node in site.members.indices { site.members[node].room = 100 }
+        change(&site)
+        site.tag("image", site.isHosted ? .hosted : .firstHand, at: nodes)
+        site.manifest("image", layers: ["top"], at: nodes)
+        site.blobs("top", at: nodes)
+        let figure = site.rule.survival(nodes: site.members.count)
+        #expect(figure.total == .init(bytes: 200, names: 3))
+        return Dictionary(uniqueKeysWithValues: figure.atRisk.map { ($0.reason, $0.names) })
+    }
+
+    @Test func aSecondCopyOfATagCountsOnlyIfTheOtherNodesAcceptIt() {
+        #expect(risks(at: [0, 1]) { $0.members[2].isTrusted = false } == [:])
+        #expect(risks(at: [0, 1]) { $0.members[1].isTrusted = false } == ["not_trusted": 1])
+        #expect(risks(at: [0, 1, 2]) { for node in 0...2 { $0.members[node].isTrusted = false } } == [:])
+    }
+
+    @Test func aSingleCopyHasItsReason() {
+        #expect(risks { $0.members[1].room = 99 } == ["copying": 3])
+        #expect(risks { $0.members[0].isTrusted = false } == ["copying": 2, "not_trusted": 1])
+        #expect(risks { $0.members.removeLast(2) } == ["no_local_member": 3])
+        #expect(risks { for node in 1...2 { $0.members[node].room = 99 } } == ["no_room": 3])
+        #expect(risks { $0.members[0].room = nil } == ["copying_off": 3])
+        #expect(risks { for node in 1...2 { $0.members[node].room = nil } } == ["copying_off": 3])
+        #expect(risks { $0.isHosted = true } == ["hosted": 3])
+        #expect(risks { $0.use.time = nil } == ["prefetched": 3])
+        let withoutRole = risks { site in
+            site.use.isPrivate = true
+            for node in 1...2 { site.members[node].mayHavePrivate = false }
+        }
+        #expect(withoutRole == ["private": 3])
+        let besideOlder = risks { site in
+            site.members.removeLast(2)
+            site.unknown = [.init(node: "b", reason: "older release")]
+        }
+        #expect(besideOlder == ["older_release": 3])
+    }
+
+    @Test func theFigureIsUnknownWhileNoHolderReportsASize() {
+        var site = Site()
+        site.reportsSizes = false
+        site.manifest("image", at: [1])
+        #expect(site.rule.survival(nodes: 3).unknown == [.init(node: "b", reason: "older release")])
+        site.reportsSizes = true
+        site.manifest("image", at: [0])
+        #expect(site.rule.survival(nodes: 3).isKnown)
+        #expect(site.rule.survival(nodes: 3).surviving == .init(bytes: 100, names: 1))
     }
 
     @Test func neitherAReplacedBuildNorOldContentIsInUse() {

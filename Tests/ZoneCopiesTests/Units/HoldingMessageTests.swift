@@ -49,6 +49,18 @@ import ZoneCopies
             try NameHistory.keys(in: fixture("name-history")) == [PartKey(name: "go/m.test/a@v1.0.0.zip")])
     }
 
+    @Test func sizesFollowTheReleasedFields() throws {
+        let use = Holding.Use(time: nil, isPrivate: false)
+        var manifest = Holding.Manifest(repository: "r.test/app", digest: Digest(of: [1]), use: use)
+        manifest.isHosted = true
+        manifest.sizes = [400, -1, .max]
+        var module = Holding.Module(name: "m.test/a@v1.0.0", use: use)
+        module.sizes = [3000, 20, 0]
+        let found = try holdings(in: list(of: [.manifest(manifest), .module(module)]))
+        manifest.sizes = [400, 0, 1 << 40]
+        #expect(found == [.manifest(manifest), .module(module)])
+    }
+
     /// Changes each byte of a page, and cuts the page at each position.
     @Test func aMutatedPageIsRejectedOrCanBeJudged() throws {
         let original = try fixture("page")

@@ -1,6 +1,5 @@
 import CopyPlacement
 import Foundation
-import StatusReport
 import Testing
 import ZoneCopies
 
@@ -15,13 +14,8 @@ import ZoneCopies
         let request = ProfileRequest.exchange(StoreDeclaration(capacity: 1 << 30, isSteady: true, room: room))
         #expect(try ProfileRequest(parsing: fixture("exchange") + [42]) == request)
         #expect(try request.encoded == fixture("exchange"))
-
-        let share = try SurvivalShare(parsing: fixture("share") + [42])
-        #expect(share.isCurrent)
-        #expect(share.amounts[nil] == .init(bytes: 1000, names: 1))
-        #expect(share.amounts[.noRoom] == .init(bytes: 3000, names: 3))
-        #expect(share.amounts.count == SurvivalShare.Reason.allCases.count + 1)
-        #expect(try share.encoded == fixture("share"))
+        // Release 0.7.0 asks for a share of the survival figure, and accepts that there is none.
+        #expect(try ProfileRequest(parsing: [3]) == nil)
     }
 
     @Test func aRequestForTooMuchPaddingIsRejected() {
@@ -32,7 +26,7 @@ import ZoneCopies
 
     /// Sets each byte of the messages to each value, and cuts them at each position.
     @Test func aMutatedMessageIsRejectedOrSurvivesEncoding() throws {
-        for original in [try fixture("exchange"), try fixture("share"), ProfileRequest.padding(300).encoded] {
+        for original in [try fixture("exchange"), ProfileRequest.padding(300).encoded] {
             for index in original.indices {
                 let mutations = (UInt8.min...UInt8.max).map {
                     original[..<index] + [$0] + original[(index + 1)...]
@@ -40,9 +34,6 @@ import ZoneCopies
                 for bytes in (mutations + [original[..<index]]).map({ Array($0) }) {
                     if let request = try? ProfileRequest(parsing: bytes) {
                         #expect(try ProfileRequest(parsing: request.encoded) == request)
-                    }
-                    if let share = try? SurvivalShare(parsing: bytes) {
-                        #expect(try SurvivalShare(parsing: share.encoded) == share)
                     }
                 }
             }

@@ -58,7 +58,9 @@ struct CompletionAttempt {
     /// Whether the zone has the layers of the image's own manifest, and there is at least one.
     private func hasLayers() async throws -> Bool {
         var manifest = try await store.parsedManifest(image.manifest)
-        if manifest == nil { manifest = await environment.neighborsManifest(image.manifest, image.repository)?.manifest }
+        if manifest == nil {
+            manifest = await environment.neighborsManifest(image.manifest, image.repository)?.manifest
+        }
         let outline = manifest.flatMap(ManifestOutline.init)
         let layers = ImageParts.list(of: image.manifest) { _ in outline }.flatMap { $0.digests(.layer) }
         var absent: [Digest] = []

@@ -39,7 +39,8 @@ package final class ImageCompleter: Sendable {
             content: @escaping @Sendable (PullRights) -> any ContentService, directory: RegistryDirectory,
             isMetered: Bool, registry: @escaping @Sendable (RegistryHost) -> RegistryState,
             heldByNeighbors: @escaping @Sendable ([Digest], Repository) async -> Set<Digest>,
-            neighborsManifest: @escaping @Sendable (Digest, Repository) async -> (manifest: Manifest, size: Int64)?
+            neighborsManifest:
+                @escaping @Sendable (Digest, Repository) async -> (manifest: Manifest, size: Int64)?
         ) {
             self.content = content
             self.directory = directory
@@ -108,8 +109,12 @@ package final class ImageCompleter: Sendable {
         }
     }
 
-    private func settle(_ pull: ObservedPull, of key: PullTracker.Key, _ environment: Environment?) async -> ObservedPull.Outcome {
-        let documents = await StoreUse.unrecorded { await self.documents(of: pull, in: key.repository, environment) }
+    private func settle(_ pull: ObservedPull, of key: PullTracker.Key, _ environment: Environment?) async
+        -> ObservedPull.Outcome
+    {
+        let documents = await StoreUse.unrecorded {
+            await self.documents(of: pull, in: key.repository, environment)
+        }
         let (outcome, settled) = pull.outcome(documents, preferring: platform)
         pulls.forget(settled, of: key)
         return outcome
@@ -136,14 +141,16 @@ package final class ImageCompleter: Sendable {
             guard (try? await attempt.isNeeded()) ?? image.fetchesLayers else { continue }
             let link = try? await store.peekReference(image.repository.referenceName(of: image.manifest))
             let job = CompletionQueue.Job(
-                image: image, pulledAt: StoreClock.system.milliseconds(), pull: image.fetchesLayers ? key : nil,
+                image: image, pulledAt: StoreClock.system.milliseconds(),
+                pull: image.fetchesLayers ? key : nil,
                 isSaved: image.rights.credential == nil || link?.access == .public, due: .now)
             queue.update { $0.add(job) }
         }
     }
 
     /// Reads the manifests that a client has requested, and the zone's platforms of those that are indexes.
-    private func documents(of pull: ObservedPull, in repository: Repository, _ environment: Environment?) async
+    private func documents(of pull: ObservedPull, in repository: Repository, _ environment: Environment?)
+        async
         -> [Digest: Manifest]
     {
         var documents: [Digest: Manifest] = [:]
@@ -154,7 +161,9 @@ package final class ImageCompleter: Sendable {
         while bytes < Self.documentBytes, let digest = pending.popFirst() {
             var found: (manifest: Manifest, size: Int64)?
             if let link = try? await store.peekReference(repository.referenceName(of: digest)) {
-                if link.isOfManifest, let own = try? await store.parsedManifest(link.digest) { found = (own, link.size) }
+                if link.isOfManifest, let own = try? await store.parsedManifest(link.digest) {
+                    found = (own, link.size)
+                }
             } else if attested.contains("\(digest)") {
                 // containerd requests only the index of a rebuild, perhaps from another node than the platform's manifest.
                 found = await environment?.neighborsManifest(digest, repository)

@@ -204,7 +204,9 @@ package struct ObservedPull: Sendable {
                             image: PulledImage(repository, manifest: digest, rights: (own ?? fetched).rights),
                             manifest: manifest, fetched: own ?? fetched, isRequested: own != nil,
                             lastListed: fetched.last)
-                    if own == nil, fetched.first < candidate.fetched.first { candidate.fetched.first = fetched.first }
+                    if own == nil, fetched.first < candidate.fetched.first {
+                        candidate.fetched.first = fetched.first
+                    }
                     if preferred.contains(list.platform) { candidate.isPreferred = true }
                     candidate.image.add(attestations: list.attestations)
                     found[digest] = candidate

@@ -59,7 +59,7 @@ final class NeighborHoldings: Sendable {
             case .busy?, .notCached?:
                 list = nil
                 try? await view.clock.sleep(for: .milliseconds(100))
-            case .unsupported?: return .unknown(reason: "older release")
+            case .unsupported?: return .unknown(reason: OfflineRule.olderRelease)
             case .failed?, .denied?: return .unknown(reason: "cannot list its content")
             case nil: return .unknown(reason: "no response")
             }

@@ -21,7 +21,8 @@ extension OfflineRule {
             }
             for case let digest? in [tag.value.target, held[index].value.previous] {
                 holders[digest, default: []].append((tag.node, tag.value.authority))
-                images[digest] = images[digest] ?? finding(ofImage: digest, in: newest.repository, for: platforms)
+                images[digest] =
+                    images[digest] ?? finding(ofImage: digest, in: newest.repository, for: platforms)
             }
         }
         func image(_ digest: Digest?) -> Redundancy { digest.flatMap { images[$0] }?.redundancy ?? .missing }

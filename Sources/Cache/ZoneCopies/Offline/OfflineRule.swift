@@ -12,6 +12,8 @@ package struct OfflineRule: Sendable {
         /// Whether the other members trust its statement on its own.
         package var isTrusted: Bool
         package var mayHavePrivate: Bool
+        /// The bytes that it can give to copies. Nil if it makes and accepts none.
+        package var room: Int64?
 
         package init(name: String, isTrusted: Bool, mayHavePrivate: Bool) {
             self.name = name
@@ -44,6 +46,9 @@ package struct OfflineRule: Sendable {
             Finding(redundancy: .missing, reason: reason, isBegun: isBegun, missing: missing)
         }
     }
+
+    /// The reason why a member is unknown if its release cannot answer.
+    static let olderRelease = "older release"
 
     let contents: ZoneContents
     /// By their numbers in `contents`.

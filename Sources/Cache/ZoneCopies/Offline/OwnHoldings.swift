@@ -24,7 +24,7 @@ final class OwnHoldings: Sendable {
         var changes = 0
         var budget = WorkBudget()
         var last: (snapshot: Snapshot, progress: Progress)?
-        var heldBlobs: SurvivalSurvey.HeldBlobs = { [] }
+        var heldBlobs: SiteSurvey.HeldBlobs = { [] }
     }
 
     /// How long a neighbor's request waits for the store to be read.
@@ -54,7 +54,7 @@ final class OwnHoldings: Sendable {
 
     private var clock: any MonotonicClock { coordinator.monotonicClock }
 
-    func setHeldBlobs(_ source: @escaping SurvivalSurvey.HeldBlobs) {
+    func setHeldBlobs(_ source: @escaping SiteSurvey.HeldBlobs) {
         state.withLock { $0.heldBlobs = source }
     }
 

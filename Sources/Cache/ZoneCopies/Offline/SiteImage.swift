@@ -48,7 +48,8 @@ struct SiteImage {
         let roles = absent.filter { !$0.isAttestation }.map(\.role)
         if roles.contains(.unread) { return "lacks its manifest" }
         if roles.contains(.layer) {
-            return "lacks \(roles.count { $0 == .layer }) of \(pluralize(list.digests(.layer).count, "layer"))"
+            return
+                "lacks \(roles.count { $0 == .layer }) of \(pluralize(list.digests(.layer).count, "layer"))"
         }
         if !roles.isEmpty { return "lacks its configuration" }
         return absent.isEmpty ? nil : "lacks its attestation"
@@ -59,7 +60,8 @@ extension Holding.Manifest {
     fileprivate var outline: ManifestOutline {
         ManifestOutline(
             entries: entries.map {
-                .init($0.digest, platform: $0.platform.flatMap(Platform.init(parsing:)), attested: $0.attested)
+                .init(
+                    $0.digest, platform: $0.platform.flatMap(Platform.init(parsing:)), attested: $0.attested)
             }, configuration: configuration, layers: layers)
     }
 }

@@ -1,4 +1,5 @@
 internal import ChunkStore
+internal import CopyPlacement
 internal import Gossip
 package import Logging
 package import OCI
@@ -6,18 +7,23 @@ internal import PeerExchange
 internal import Problems
 package import PullThrough
 package import StatusReport
-internal import Support
+package import Support
 internal import Synchronization
 
 /// Applies `OfflineRule` to the holdings of this node and its local neighbors (Sources/Cache/copies.md, "The offline
 /// survey"). It works on request, and for the warning a few minutes after a change.
 package final class SiteSurvey: Sendable {
+    /// Returns the blobs that rollouts and `[keep]` hold.
+    package typealias HeldBlobs = @Sendable () async throws -> Set<Digest>
+
     package struct Result: Sendable {
         package let rule: OfflineRule
         /// Milliseconds since 1970.
         package let time: Int64
         package var down: [String] = []
         let verdicts: [OfflineRule.Verdict]
+        /// Nil outside a cluster.
+        fileprivate let survival: NodeStatus.Survival?
         /// Identifies the holdings and members that the verdicts follow from.
         fileprivate let inputs: Inputs
         fileprivate var activities: [HoldingsPage.Activity] = []
@@ -31,6 +37,8 @@ package final class SiteSurvey: Sendable {
         var members: [OfflineRule.Member] = []
         var versions: [UInt64] = []
         var unknown: [NodeStatus.Survival.Unknown] = []
+        /// The `room` of each member. Nil outside a cluster.
+        var rooms: [Int64?]?
     }
 
     private typealias Instant = ContinuousClock.Instant
@@ -38,6 +46,8 @@ package final class SiteSurvey: Sendable {
     private struct State {
         var neighbors: NeighborHoldings?
         var last: Result?
+        /// The figure of the last survey, which outlasts its result.
+        var survival: NodeStatus.Survival?
         var warning = OfflineWarning()
         var hasWarning = false
         /// When the last survey ended, and how long it took.
@@ -55,6 +65,8 @@ package final class SiteSurvey: Sendable {
     private static let warningInterval = Duration.seconds(300)
     /// How long a result and the neighbors' lists stay in memory.
     private static let retention = Duration.seconds(60)
+    /// How long the metrics show a survival figure without a change. A busy neighbor may have sent an outdated list.
+    private static let survivalLifetime = Duration.seconds(600)
 
     private let own: OwnHoldings
     private let name: String
@@ -82,7 +94,7 @@ package final class SiteSurvey: Sendable {
         self.logger = logger
     }
 
-    package func setHeldBlobs(_ source: @escaping SurvivalSurvey.HeldBlobs) { own.setHeldBlobs(source) }
+    package func setHeldBlobs(_ source: @escaping HeldBlobs) { own.setHeldBlobs(source) }
 
     /// Includes the local neighbors from now on, and answers their requests.
     package func join(_ view: ZoneView) {
@@ -132,19 +144,48 @@ package final class SiteSurvey: Sendable {
     /// The images and modules of the last result, if that is still in memory.
     package var recentItems: [OfflineItem] { state.withLock { $0.last }?.listing.contents ?? [] }
 
-    /// Returns the figures for the status within about two seconds. The traffic is nil outside a cluster.
-    package func figures() async -> (offline: NodeStatus.Offline, traffic: NodeStatus.SiteTraffic?) {
+    /// Returns the survival figure for the metrics within about two seconds, or nil outside a cluster. It surveys only after
+    /// a change, and for at most 5 % of the time.
+    package func survival() async -> NodeStatus.Survival? {
+        guard state.withLock({ $0.neighbors != nil }) else { return nil }
+        let changes = own.progress.changes
+        let (last, isDue, isSlow) = state.withLock { state in
+            let rest = clock.now - state.surveyed
+            let mayHaveChanged =
+                state.hasZoneChanged || state.progress?.changes != changes || state.survival?.isKnown != true
+                || rest > Self.survivalLifetime
+            return (
+                state.survival, mayHaveChanged && rest > state.duration * 20,
+                state.duration > Self.statusTimeout
+            )
+        }
+        if let last, !isDue { return last }
+        return await result(within: Self.statusTimeout)?.survival ?? (isSlow ? last : nil)
+            ?? uncountedSurvival
+    }
+
+    private var uncountedSurvival: NodeStatus.Survival? {
+        guard state.withLock({ $0.neighbors != nil }) else { return nil }
+        var figure = NodeStatus.Survival(nodes: nodeCount)
+        figure.unknown = NodeStatus.Offline.unknown(because: "still counting").unknown
+        return figure
+    }
+
+    /// Returns the figures for the status within about two seconds. The traffic and the survival are nil outside a cluster.
+    package func figures() async -> (
+        offline: NodeStatus.Offline, traffic: NodeStatus.SiteTraffic?, survival: NodeStatus.Survival?
+    ) {
         // A site that takes long to count shows its previous result meanwhile.
         let previous = state.withLock { $0.duration > Self.statusTimeout ? $0.last : nil }
         guard let result = await result(within: Self.statusTimeout) ?? previous else {
-            return (.unknown(because: "still counting", nodes: nodeCount), nil)
+            return (.unknown(because: "still counting", nodes: nodeCount), nil, uncountedSurvival)
         }
         var figure = NodeStatus.Offline(nodes: result.inputs.members.count + result.inputs.unknown.count)
         figure.unknown = result.rule.unknown
         figure.down = result.down
         figure.images = result.counts(of: .image)
         figure.modules = result.counts(of: .module)
-        return (figure, state.withLock { $0.neighbors == nil } ? nil : result.traffic)
+        return (figure, state.withLock { $0.neighbors == nil } ? nil : result.traffic, result.survival)
     }
 
     private func survey() async -> Result? {
@@ -155,6 +196,7 @@ package final class SiteSurvey: Sendable {
         }
         let near = neighbors?.view.neighbors.filter { !$0.locality.isRemote } ?? []
         async let answers = try? near.concurrentMap(atOnce: 16) { await neighbors?.holdings(of: $0) }
+        async let ownRoom = neighbors?.view.ownRoom()
         guard let snapshot = try? await own.snapshot(), let answers = await answers else { return nil }
         let gossip = neighbors?.view.network.gossip
         let list = snapshot.lists.shared.bytes + snapshot.lists.restricted.bytes
@@ -163,16 +205,19 @@ package final class SiteSurvey: Sendable {
         ]
         var inputs = Inputs()
         inputs.members = [Self.member(gossip?.certifiedRecord.record.name ?? name, gossip?.roles, in: gossip)]
+        var rooms = [await ownRoom]
         for (neighbor, answer) in zip(near, answers) {
             switch answer {
             case .holdings(let page)?:
                 pages.append(page)
+                rooms.append(neighbor.room)
                 inputs.members.append(Self.member(neighbor.member.label, neighbor.member.roles, in: gossip))
             case .unknown(let reason)?:
                 inputs.unknown.append(.init(node: neighbor.member.label, reason: reason))
             case nil: break
             }
         }
+        if neighbors != nil { inputs.rooms = rooms.map { room in room.map { $0.free + $0.surplus } } }
         inputs.versions = pages.map(\.version)
         inputs.unknown.sort { $0.node < $1.node }
         let now = pages[0].activity.time
@@ -180,10 +225,11 @@ package final class SiteSurvey: Sendable {
         if isResting, last?.inputs.members == inputs.members, last?.inputs.unknown == inputs.unknown {
             reusable = last
         }
+        let nodes = nodeCount
         let judging = clock.now
         if reusable == nil {
             reusable = try? await FileBytes.onThread { [pages, inputs, platform] in
-                Result(pages, inputs, platform: platform)
+                Result(pages, inputs, nodes: nodes, platform: platform)
             }
             state.withLock { $0.budget.charge(since: judging, now: clock.now) }
         }
@@ -196,6 +242,7 @@ package final class SiteSurvey: Sendable {
         let downloads = Set(result.activities.flatMap(\.downloads))
         let problem = state.withLock { [result] state in
             state.last = result
+            state.survival = result.survival
             state.progress = progress
             state.surveyed = clock.now
             state.duration = clock.now - start
@@ -221,8 +268,10 @@ package final class SiteSurvey: Sendable {
 }
 
 extension SiteSurvey.Result {
-    /// - Parameter pages: the whole lists of `inputs.members`, beginning with this node's.
-    fileprivate init(_ pages: [HoldingsPage], _ inputs: SiteSurvey.Inputs, platform: Platform) {
+    /// - Parameters:
+    ///   - pages: the whole lists of `inputs.members`, beginning with this node's.
+    ///   - nodes: the number of members that are known to be local.
+    fileprivate init(_ pages: [HoldingsPage], _ inputs: SiteSurvey.Inputs, nodes: Int, platform: Platform) {
         let now = pages[0].activity.time
         var (contents, unknown) = (ZoneContents(), inputs.unknown)
         for (node, page) in pages.enumerated() {
@@ -232,8 +281,12 @@ extension SiteSurvey.Result {
                 }
             } catch { unknown.append(.init(node: inputs.members[node].name, reason: "invalid response")) }
         }
-        let rule = OfflineRule(contents, members: inputs.members, unknown: unknown, defaultPlatform: platform)
-        self.init(rule: rule, time: now, verdicts: rule.verdicts(at: now), inputs: inputs)
+        var members = inputs.members
+        for (node, room) in (inputs.rooms ?? []).enumerated() { members[node].room = room }
+        let rule = OfflineRule(contents, members: members, unknown: unknown, defaultPlatform: platform)
+        self.init(
+            rule: rule, time: now, verdicts: rule.verdicts(at: now),
+            survival: inputs.rooms == nil ? nil : rule.survival(nodes: nodes), inputs: inputs)
     }
 
     fileprivate func counts(of kind: ContentItem.Kind) -> NodeStatus.Offline.Counts {

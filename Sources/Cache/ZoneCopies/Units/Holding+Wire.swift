@@ -3,7 +3,7 @@ package import Support
 
 extension Holding {
     private static let nameLimit = 2048
-    private static let listLimit = 100_000
+    fileprivate static let listLimit = 100_000
 
     /// Calls `body` for each holding of a list. Types of later releases, and bytes after the known fields, are ignored.
     package static func forEach(in bytes: [UInt8], _ body: (Holding) -> Void) throws(WireError) {
@@ -36,7 +36,8 @@ extension Holding {
             writer.writeText(manifest.repository)
             manifest.digest.write(to: &writer)
             writer.writeUse(manifest.use)
-            writer.write(UInt8((manifest.isAttachment ? 1 : 0) | (manifest.wasTagged ? 2 : 0)))
+            let flags = [manifest.isAttachment, manifest.wasTagged, manifest.isHosted]
+            writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
             writer.writeText(manifest.platform ?? "")
             writer.writeOptional(manifest.configuration)
             writer.writeNumber(manifest.layers.count)
@@ -47,6 +48,7 @@ extension Holding {
                 writer.writeText(entry.platform ?? "")
                 writer.writeOptional(entry.attested)
             }
+            writer.writeSizes(manifest.sizes)
         case .module(let module):
             writer.write(UInt8(4))
             writer.writeText(module.name)
@@ -54,6 +56,7 @@ extension Holding {
             writer.write(module.authority.rawValue)
             let flags = [module.hasZip, module.hasGoMod, module.hasInfo, module.hasLostZip]
             writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
+            writer.writeSizes(module.sizes)
         case .record(let record):
             writer.write(UInt8(5))
             writer.write(record.module.rawValue)
@@ -81,6 +84,7 @@ extension Holding {
             module.hasGoMod = flags & 2 != 0
             module.hasInfo = flags & 4 != 0
             module.hasLostZip = flags & 8 != 0
+            module.sizes = try reader.readSizes()
             self = .module(module)
         case 5:
             let limit = UInt64(TreeHead.maximumSize)
@@ -114,6 +118,7 @@ extension Holding {
         let flags: UInt8 = try reader.read()
         manifest.isAttachment = flags & 1 != 0
         manifest.wasTagged = flags & 2 != 0
+        manifest.isHosted = flags & 4 != 0
         manifest.platform = try optionalName(from: &reader)
         manifest.configuration = try reader.readOptionalDigest()
         for _ in 0..<(try reader.readCount(limit: listLimit)) {
@@ -125,6 +130,7 @@ extension Holding {
                     try Digest(from: &reader), platform: try optionalName(from: &reader),
                     attested: try reader.readOptionalDigest()))
         }
+        manifest.sizes = try reader.readSizes()
         return manifest
     }
 
@@ -145,9 +151,17 @@ extension Holding {
 
 /// Later times are rejected, so that differences of times cannot overflow.
 private let timeLimit: Int64 = 1 << 47
+/// A manifest can declare any size.
+private let sizeLimit: Int64 = 1 << 40
 
 extension WireWriter {
     mutating func writeTime(_ time: Int64) { writeNumber(UInt64(clamping: min(time, timeLimit))) }
+
+    fileprivate mutating func writeSizes(_ sizes: [Int64]) {
+        guard !sizes.isEmpty else { return }
+        writeNumber(sizes.count)
+        for size in sizes { writeNumber(UInt64(clamping: min(size, sizeLimit))) }
+    }
 
     fileprivate mutating func writeUse(_ use: Holding.Use) {
         write(UInt8(use.isPrivate ? 1 : 0))
@@ -162,6 +176,14 @@ extension WireWriter {
 
 extension WireReader {
     mutating func readTime() throws(WireError) -> Int64 { Int64(try readNumber(limit: UInt64(timeLimit))) }
+
+    fileprivate mutating func readSizes() throws(WireError) -> [Int64] {
+        var sizes: [Int64] = []
+        for _ in 0..<(isAtEnd ? 0 : try readCount(limit: Holding.listLimit + 2)) {
+            sizes.append(Int64(try readNumber(limit: UInt64(sizeLimit))))
+        }
+        return sizes
+    }
 
     fileprivate mutating func readUse() throws(WireError) -> Holding.Use {
         let isPrivate = try read(UInt8.self) & 1 != 0

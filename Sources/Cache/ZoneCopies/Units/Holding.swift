@@ -91,6 +91,9 @@ package enum Holding: Hashable, Sendable {
         package var isAttachment = false
         /// Whether a tag is known to have pointed at it.
         package var wasTagged = false
+        package var isHosted = false
+        /// Its own size, and then those of its configuration and layers. Empty from release 0.7.0.
+        package var sizes: [Int64] = []
 
         package init(repository: String, digest: Digest, use: Use) {
             self.repository = repository
@@ -108,6 +111,8 @@ package enum Holding: Hashable, Sendable {
         package var hasInfo = false
         /// Whether the node had the zip. Of most versions without one, clients need only the go.mod.
         package var hasLostZip = false
+        /// The sizes of the `.zip`, the `.mod` and the `.info`. Empty from release 0.7.0.
+        package var sizes: [Int64] = []
         package var authority = Authority.checksumDatabase
         package var use: Use
 

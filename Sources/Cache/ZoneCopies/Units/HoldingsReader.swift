@@ -142,6 +142,9 @@ struct HoldingsReader {
         manifest.wasTagged = history.contains(PartKey(name: link.name.text))
         manifest.configuration = outline.configuration
         manifest.layers = outline.layers
+        manifest.isHosted = store.isHosted(link.digest)
+        let sizes = Dictionary(parsed.children.map { ($0.digest, $0.size) }) { first, _ in first }
+        manifest.sizes = [link.size] + outline.blobs.map { sizes[$0] ?? 0 }
         manifest.entries = outline.entries.map {
             Holding.Manifest.Entry($0.digest, platform: $0.platform?.label, attested: $0.attested)
         }
@@ -174,6 +177,7 @@ struct HoldingsReader {
             module.hasZip = files[.zip] != nil
             module.hasGoMod = files[.mod] != nil
             module.hasInfo = files[.info] != nil
+            module.sizes = [ModuleFile.Kind.zip, .mod, .info].map { files[$0]?.size ?? 0 }
             module.hasLostZip = !module.hasZip && history.contains(PartKey(name: stem + ".zip"))
             module.authority = authority(of: main)
             if main.verified == .verified, module.authority != .hosted {

@@ -71,6 +71,8 @@ package struct ZoneContents: Sendable {
         known.use.merge(manifest.use)
         known.platform = known.platform ?? manifest.platform
         known.wasTagged = known.wasTagged || manifest.wasTagged
+        known.isHosted = known.isHosted || manifest.isHosted
+        if known.sizes.isEmpty { known.sizes = manifest.sizes }
         manifests[key] = known
     }
 

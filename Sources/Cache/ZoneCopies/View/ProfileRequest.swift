@@ -69,8 +69,6 @@ package enum ProfileRequest: Hashable, Sendable {
     case exchange(StoreDeclaration)
     /// Asks for this many zero bytes, to measure the link.
     case padding(Int)
-    /// Asks for the receiver's share of the survival figure.
-    case survival
     /// Asks for the receiver's holdings from an offset. `known` is the version that the caller has, or 0.
     case holdings(known: UInt64, offset: Int)
     /// Reports what has been pulled through the caller.
@@ -79,13 +77,12 @@ package enum ProfileRequest: Hashable, Sendable {
     static let useLimit = 4096
     static let paddingLimit = 1 << 20
 
-    /// Returns nil for a request of a later release. Bytes after the known fields are ignored.
+    /// Returns nil for a type that this release does not answer. Bytes after the known fields are ignored.
     package init?(parsing bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         switch try reader.read(UInt8.self) {
         case 1: self = .exchange(try StoreDeclaration(from: &reader))
         case 2: self = .padding(Int(try reader.readNumber(limit: UInt64(Self.paddingLimit))))
-        case 3: self = .survival
         case 4: self = .holdings(known: try reader.read(), offset: try reader.readCount(limit: 1 << 30))
         case 5:
             var uses: [Use] = []
@@ -104,7 +101,6 @@ package enum ProfileRequest: Hashable, Sendable {
             var writer = WireWriter()
             writer.writeNumber(size)
             return [2] + writer.bytes
-        case .survival: return [3]
         case .holdings(let known, let offset):
             var writer = WireWriter()
             writer.write(known)

@@ -29,7 +29,6 @@ package final class ZoneView: Sendable {
         var size: Int64 = 0
         /// The last values of `hasOutage` and `isCutOff`.
         var outages = [false, false]
-        var survival: (@Sendable () async -> PeerReply)?
         var holdings: HoldingsSource?
         var uses: (@Sendable ([ProfileRequest.Use], NodeID) -> Void)?
         var hasOutage: (@Sendable () -> Bool)?
@@ -128,10 +127,6 @@ package final class ZoneView: Sendable {
             return true
         }
         if hasChanged { changed() }
-    }
-
-    func setSurvivalSource(_ source: @escaping @Sendable () async -> PeerReply) {
-        state.withLock { $0.survival = source }
     }
 
     func setHoldingsSource(_ source: @escaping HoldingsSource) {
@@ -263,7 +258,9 @@ package final class ZoneView: Sendable {
             }
         }
         state.withLock { state in
-            (state.observers, state.room, state.survival, state.holdings) = ([], nil, nil, nil)
+            state.observers = []
+            state.room = nil
+            state.holdings = nil
             state.uses = nil
             state.hasOutage = nil
         }
@@ -398,8 +395,11 @@ package final class ZoneView: Sendable {
         if isNews { changed() } else { isStale.update { $0 = true } }
     }
 
+    /// Returns this node's room, or nil if it accepts no copies.
+    func ownRoom() async -> CopyRoom? { await state.withLock { $0.rule.copies > 1 ? $0.room : nil }?() }
+
     private func declaration() async -> StoreDeclaration {
-        var room = await state.withLock { $0.rule.copies > 1 ? $0.room : nil }?()
+        var room = await ownRoom()
         room?.lacking = lacking
         let own = own
         var declaration = StoreDeclaration(capacity: own.capacity, isSteady: own.isSteady, room: room)
@@ -418,7 +418,6 @@ package final class ZoneView: Sendable {
             update(peer.id) { $0.note(declared, now: clock.now) }
             return .ok(await declaration().encoded)
         case .padding(let size): return .ok([UInt8](repeating: 0, count: size))
-        case .survival: return await state.withLock { $0.survival }?() ?? .busy(1000)
         case .holdings(let known, let offset):
             return await state.withLock { $0.holdings }?(known, offset, peer) ?? .busy(1000)
         case .uses(let uses):

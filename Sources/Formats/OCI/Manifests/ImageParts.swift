@@ -33,7 +33,9 @@ package struct ImageParts: Sendable {
 
     /// Like `list(of:outline:)`, for manifests that take time to get. It loads each at most once, and an attestation
     /// only after its platform's manifest.
-    package static func load(_ root: Digest, outline: (Digest) async -> ManifestOutline?) async -> [ImageParts] {
+    package static func load(_ root: Digest, outline: (Digest) async -> ManifestOutline?) async
+        -> [ImageParts]
+    {
         var outlines: [Digest: ManifestOutline] = [:]
         var tried: Set<Digest> = []
         while true {
@@ -42,7 +44,9 @@ package struct ImageParts: Sendable {
                 let own = list.digests(.unread)
                 return own.isEmpty ? list.parts.filter { $0.role == .unread }.map(\.digest) : own
             }
-            let next = unread.filter { tried.count < ImageGraph.Limits.manifests && tried.insert($0).inserted }
+            let next = unread.filter {
+                tried.count < ImageGraph.Limits.manifests && tried.insert($0).inserted
+            }
             guard !next.isEmpty else { return lists }
             for digest in next { outlines[digest] = await outline(digest) }
         }

@@ -20,6 +20,9 @@ package struct ManifestOutline: Hashable, Sendable {
     /// Without foreign layers.
     package var layers: [Digest]
 
+    /// The configuration and the layers.
+    package var blobs: [Digest] { [configuration].compactMap(\.self) + layers }
+
     package init(entries: [Entry], configuration: Digest?, layers: [Digest]) {
         self.entries = entries
         self.configuration = configuration

@@ -30,8 +30,8 @@ package final class ClusterRuntime: Sendable {
     let hasSeeds: Bool
     /// Empty outside Kubernetes.
     let pods: Watched<PodAddresses>
-    /// The source of the status, and of the reports on remote members. Nil until `report(from:)`.
-    let survey = Watched<SurvivalSurvey?>(nil)
+    /// The source of the reports on remote members. Nil until `report(from:)`.
+    let zoneView = Watched<ZoneView?>(nil)
     private let connections: PeerConnections
     private let pieceLists: PieceListStore
     private let identity: SessionIdentity
@@ -313,8 +313,8 @@ package final class ClusterRuntime: Sendable {
         }
     }
 
-    /// Adds the survival figure to the status, and the zone's remote members to the connectivity reports.
-    package func report(from source: SurvivalSurvey) { survey.update { $0 = source } }
+    /// Adds the zone's remote members to the connectivity reports.
+    package func report(from source: ZoneView) { zoneView.update { $0 = source } }
 
     /// Applies a changed static member list, and contacts the new addresses.
     package func setStaticMembers(of configuration: NodeConfiguration) {
@@ -381,7 +381,7 @@ package final class ClusterRuntime: Sendable {
         await gossip.stop()
         await running.end()
         network.services.removeAll()
-        survey.update { $0 = nil }
+        zoneView.update { $0 = nil }
         await connections.stop()
     }
 

@@ -69,7 +69,7 @@ extension ClusterRuntime {
         if gossip.members.contains(where: { $0.node == view.node && $0.isTunneled }) {
             line.gossipOverTCP = true
         }
-        let neighbor = survey.value?.view.neighbors.first { $0.member.node == view.node }
+        let neighbor = zoneView.value?.neighbors.first { $0.member.node == view.node }
         if case .remote(let reason)? = neighbor?.locality { line.remoteBecause = reason }
         return line
     }

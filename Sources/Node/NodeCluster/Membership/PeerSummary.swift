@@ -4,7 +4,6 @@ import NodeConfig
 import PeerExchange
 import StatusReport
 import Support
-import ZoneCopies
 
 /// One peer as the running node sees it, for `edgenode peers`.
 package struct PeerSummary: Codable, Sendable {
@@ -173,8 +172,6 @@ extension ClusterRuntime: ClusterAdministration {
         }
         return sent
     }
-
-    package func survival() async -> NodeStatus.Survival? { await survey.value?.figure() }
 
     /// The gossip counters for the metrics.
     package var gossipCounts: GossipMetricsFamily.Counts {

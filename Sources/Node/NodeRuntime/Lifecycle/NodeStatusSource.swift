@@ -96,23 +96,32 @@ package final class NodeStatusSource: StatusSource {
 
     package func alarmsSeen(until time: String) { registry.acknowledge(until: time) }
 
-    package func status() async -> NodeStatus { await addingProblems(to: ownStatus()) }
+    package func status() async -> NodeStatus {
+        async let survival = survey?.survival()
+        var status = await ownStatus()
+        status.survival = await survival
+        return await addingProblems(to: status)
+    }
 
     package func statusWithSite() async -> NodeStatus {
         async let own = ownStatus()
-        let figures =
-            if let survey { await survey.figures() } else { await siteNode.withLock { $0 }.figures() }
-        var status = await own
-        status.offline = figures.offline
-        status.siteTraffic = figures.traffic
+        var status: NodeStatus
+        if let figures = await survey?.figures() {
+            status = await own
+            status.offline = figures.offline
+            status.siteTraffic = figures.traffic
+            status.survival = figures.survival
+        } else {
+            let figures = await siteNode.withLock { $0 }.figures()
+            status = await own
+            status.offline = figures.offline
+            status.siteTraffic = figures.traffic
+        }
         return await addingProblems(to: status)
     }
 
     private func ownStatus() async -> NodeStatus {
-        async let survival = cluster?.survival()
-        var status = await details(hosting: await host?.report() ?? HostedReport())
-        status.survival = await survival
-        return status
+        await details(hosting: await host?.report() ?? HostedReport())
     }
 
     package func readiness() async -> NodeStatus {

@@ -49,7 +49,7 @@ struct ZoneComponents: Sendable {
             intake: intake,
             served: { [front = persistent.metrics.front] in (front.hits.total, front.bytes.total) },
             heldBlobs: { try await Self.heldBlobs(pins) })
-        cluster.report(from: SurvivalSurvey(view: view, heldBlobs: host.heldBlobs))
+        cluster.report(from: view)
         persistent.survey?.join(view)
         copier = ZoneCopier(
             coordinator: persistent.coordinator, network: cluster.network, view: view, eviction: eviction,
@@ -72,9 +72,12 @@ struct ZoneComponents: Sendable {
     }
 
     /// Reads a manifest that a neighbor has, without storing it.
-    func neighborsManifest(_ digest: Digest, of repository: Repository) async -> (manifest: Manifest, size: Int64)? {
+    func neighborsManifest(_ digest: Digest, of repository: Repository) async -> (
+        manifest: Manifest, size: Int64
+    )? {
         guard await !heldByNeighbors([digest], of: repository).isEmpty,
-            let file = await coordinator.peers?.whole(repository.ask(for: digest), limit: Int(Manifest.limit), waits: false),
+            let file = await coordinator.peers?.whole(
+                repository.ask(for: digest), limit: Int(Manifest.limit), waits: false),
             Digest(digest.algorithm, of: file.bytes) == digest
         else { return nil }
         return (try? Manifest(parsing: file.bytes)).map { ($0, Int64(file.bytes.count)) }
