@@ -38,8 +38,9 @@ class Images:
         self.registry = self.serve(Registry(logins))
         return self.registry.table("registry.test")
 
-    def publish(self, name, *layers, tag="1", padding=0):
-        image = AttestedImage({"name": name, "tag": tag}, layers, padding)
+    def publish(self, name, *layers, tag="1", padding=0, build=None):
+        """With `build`, the platforms' manifests are those of that tag."""
+        image = AttestedImage({"name": name, "tag": build or tag}, layers, padding)
         for part in image.parts:
             self.registry.add(name, part.digest, part)
         self.registry.add(name, tag, image)
@@ -152,6 +153,27 @@ class Pulls(Images, Scenario):
         self.wait_until_whole(node, pulled)
         self.assert_nothing_more_is_fetched()
         self.assertEqual([self.downloads(digest_of(layer(tag))) for tag in "123"], [0, 1, 0])
+
+    def test_a_manifest_whose_layers_are_stored_gets_its_small_parts(self):
+        node = self.node(self.start_registry())
+        image = self.publish("app", BASE)
+        self.pull(node, image, BASE)
+        self.wait_until_whole(node, image)
+        # Two tags get only a new provenance, of which containerd requests only the index.
+        rebuilds = [self.publish("app", BASE, tag=f"rebuild{number}", padding=number, build="1") for number in (1, 2)]
+        for rebuild in rebuilds:
+            self.get(node, rebuild, "manifests", rebuild.tag)
+        relabeled = self.publish("app", BASE, tag="relabeled")
+        for reference in relabeled.tag, relabeled.own.digest:
+            self.get(node, relabeled, "manifests", reference)
+        # oras skips the configuration of an artifact.
+        self.registry.add("app", "chart", Part({}, [b"chart"], "application/vnd.cncf.helm.chart.content.v1.tar+gzip"))
+        self.get(node, image, "manifests", "chart")
+        self.get(node, image, "blobs", digest_of(b"chart"))
+        wait_until(lambda: "incomplete" not in node.command("ls").stdout, "all tags are whole")
+        self.assertEqual(self.downloads(relabeled.images["arm64"].digest), 0)
+        for whole in *rebuilds, relabeled:
+            self.assert_pulls_offline(node, whole)
 
     def test_a_client_does_not_wait_for_a_completion_that_hangs(self):
         node = self.node(self.start_registry())
@@ -344,6 +366,18 @@ class Zone(Images, ClusterScenario):
         wait_until(lambda: [item["state"] for item in json.loads(nodes[2].command("ls", "--site", "--json").stdout)["contents"]] == ["safe"], "the image is safe")
         nodes[0].stop()
         self.assert_pulls_offline(nodes[2], image)
+
+    def test_a_rebuild_is_completed_by_a_node_that_has_none_of_the_image(self):
+        first, second = self.cluster(2, f"copies = 1\n{self.start_registry()}")
+        image = self.publish("app", BASE)
+        self.pull(first, image, BASE)
+        self.wait_until_whole(first, image)
+        wait_until(lambda: "cached on" in second.command("why", "registry.test/app:1").stdout, "gossip has announced the image")
+        rebuild = self.publish("app", BASE, padding=1)
+        self.get(second, rebuild, "manifests", "1")
+        self.wait_until_whole(second, rebuild)
+        self.assertEqual([self.downloads(digest) for digest in (image.own.digest, rebuild.attestations["amd64"].digest)], [1, 1])
+        self.assert_pulls_offline(second, rebuild)
 
 
 class ClusterParent(Images, UpdateScenario):

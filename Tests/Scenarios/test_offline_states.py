@@ -199,7 +199,7 @@ class States(SiteScenario):
         self.assertEqual([item["name"] for item in listing(node)["contents"] if item["in_use"]], ["r.test/app:latest", module])
         self.assertEqual(states(node)[module], "unavailable")
 
-    def test_a_deleted_tag_and_a_new_build_without_its_attestation_are_not_pullable(self):
+    def test_a_deleted_tag_is_not_pullable_and_a_build_without_its_attestation_yields_to_a_whole_one(self):
         nodes = self.site(64, 64)
         deleted, moved = "r.test/old:1", "r.test/app:1"
         for name in deleted, moved:
@@ -212,10 +212,12 @@ class States(SiteScenario):
         for path in "manifests/1", f"manifests/{build.digest}", *(f"blobs/{digest}" for digest in build.blobs):
             self.assertTrue(get(nodes[0], f"/v2/r.test/app/{path}"))
         for node in nodes:
-            wait_until(lambda node=node: (states(node).get(deleted), states(node)[moved]) == (None, "incomplete"), "neither tag is listed as pullable", 60)
+            wait_until(lambda node=node: (states(node).get(deleted), states(node)[moved] in PULLABLE) == (None, True), "only the moved tag is pullable", 60)
+        self.assertRegex(nodes[1].command("why", moved).stdout, "serves the previous build, because in the new one .* lacks its attestation")
         self.set_link(False)
-        for name in deleted, moved:
-            self.assertFalse(pull_image(nodes[0], name))
+        self.assertFalse(pull_image(nodes[0], deleted))
+        for node in nodes:
+            self.assertTrue(pull_image(node, moved))
 
     def test_an_index_that_repeats_its_entries_does_not_stall_the_survey(self):
         [node] = self.site(64)

@@ -3026,7 +3026,7 @@ components:
         complete:
           type: boolean
           description: >-
-            For an image, whether everything that one machine needs is cached. For a module, whether its zip is cached.
+            For an image, whether each platform that was pulled is [whole](copies.md#offline-states). For a module, whether its zip is cached.
         bytes:
           type: integer
           description: The cached size in bytes. Images share layers, so the sum of their sizes may exceed the store's size.
@@ -3080,7 +3080,7 @@ components:
       required: [name, complete, held, held_count, platforms, partial_platforms, pins, audience, sources, holders, failures]
       properties:
         name: {type: string, description: The name as `edgenode ls` shows it.}
-        complete: {type: boolean, description: Whether everything that one client needs is cached.}
+        complete: {type: boolean, description: "Whether the content is [whole](copies.md#offline-states) on this node."}
         held:
           type: array
           items: {type: string}
@@ -3345,7 +3345,7 @@ components:
       required: [bytes, names]
       properties:
         bytes: {type: integer, description: The size before deduplication.}
-        names: {type: integer, description: "The number of tags, manifests, layers, module files, lists and checksum records."}
+        names: {type: integer, description: "The number of tags, manifests, layers, module files, and checksum records and tiles."}
 
     ContentAtRisk:
       type: object

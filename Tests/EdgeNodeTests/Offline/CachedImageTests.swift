@@ -51,7 +51,9 @@ struct CachedImageTests {
         let withoutLayer = try await read(entries, cached: [attestation, "statement", image])
         #expect(!withoutLayer.isWhole)
         #expect(withoutLayer.partial == ["linux/amd64"])
-        let onePlatform = try await read(entries, cached: [image, "layer"])
+        let withoutAttestation = try await read(entries, cached: [image, "layer"])
+        #expect(!withoutAttestation.isWhole)
+        let onePlatform = try await read(entries, cached: [attestation, "statement", image, "layer"])
         #expect(onePlatform.isWhole)
         #expect(onePlatform.platforms == ["linux/amd64"])
     }
