@@ -24,8 +24,8 @@ from upstreams import Image
 DAY = 86_400
 
 
-def wait_until_stored(node, name):
-    wait_until(lambda: node.command("warm", "--check", f"r.test/{name}:1", check=False).returncode == 0, f"{name} is stored")
+def wait_until_stored(node, name, prefix="r.test"):
+    wait_until(lambda: node.command("warm", "--check", f"{prefix}/{name}:1", check=False).returncode == 0, f"{name} is stored")
 
 
 class Store(RemedyScenario):
@@ -99,13 +99,14 @@ class KeptImages(RemedyScenario):
 
 class Upstream(RemedyScenario):
     def test_registry_refuses_anonymous(self):
-        node = self.node("[registry]\npublic = false\nfresh_for = '0s'\n" + self.upstream(registry=Hub()))
+        self.registry = self.serve(Hub())
+        node = self.node("[registry]\npublic = false\nfresh_for = '0s'\n" + self.registry.table("docker.io"))
         for name in "a", "b":
-            self.assertTrue(self.serves(node, f"r.test/{name}", "1", IMAGES[name]))
-            wait_until_stored(node, name)
+            self.assertTrue(self.serves(node, f"docker.io/library/{name}", "1", IMAGES[name]))
+            wait_until_stored(node, name, "docker.io/library")
         self.registry.incident = "registry", 401
         self.registry.add("a", "1", IMAGES["next"])
-        self.assertTrue(self.serves(node, "r.test/a", "1", IMAGES["a"]))
+        self.assertTrue(self.serves(node, "docker.io/library/a", "1", IMAGES["a"]))
         text = remedy(node, "registry_refuses_anonymous")
 
         self.assertRegex(text, r"add a login .* to its \[\[registry.upstream]]")
@@ -114,7 +115,7 @@ class Upstream(RemedyScenario):
         rule = f'[[access.rule]]\ncontent = ["{content}"]\nwho = ["network:127.0.0.0/8"]\ngrant = "{grant}"\n'
         node.write("cluster.toml", (node.folder / "cluster.toml").read_text() + login + rule)
         apply_as_told(node, text)
-        self.wait_until_serves(node, "r.test/a", "1", IMAGES["next"])
+        self.wait_until_serves(node, "docker.io/library/a", "1", IMAGES["next"])
         wait_until_cleared(node, "registry_refuses_anonymous")
 
 

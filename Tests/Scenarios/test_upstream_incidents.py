@@ -1,4 +1,4 @@
-"""A registry's refusal or "not found" hides neither what was public nor what was imported (docs/reference/registries.md)."""
+"""A registry's refusal is passed on, except for imports and during an incident at Docker Hub (docs/reference/registries.md)."""
 
 import io
 import json
@@ -42,6 +42,7 @@ class Hub(Registry):
             self.add(name, "1", IMAGES[name])
 
     def answer(self, request):
+        request.path = request.path.replace("/v2/library/", "/v2/")
         offered = request.headers.get("Authorization")
         part, status = self.incident or (None, 401)
         if request.path.startswith("/token"):
@@ -56,19 +57,21 @@ class Hub(Registry):
 
 
 class IncidentScenario(NameScenario):
+    host = HOST
+
     def hub_nodes(self, count=1, more="", copies=1, program=None):
         self.registry = self.serve(Hub())
-        self.tables = more + self.registry.table(HOST)
+        self.tables = more + self.registry.table(self.host)
         if count == 1:
             return [self.node(self.tables)]
         return self.cluster(count, f"copies = {copies}\n" + self.tables, program)
 
     def ask_tag(self, node, name, login=None):
-        return node.ask("GET", f"/v2/{HOST}/{name}/manifests/1", login)
+        return node.ask("GET", f"/v2/{self.host}/{name}/manifests/1", login)
 
     def assert_pulls(self, node, name, image=None, login=None):
         """Pulls as containerd does, and returns the response for the tag."""
-        image, base = image or IMAGES[name], f"/v2/{HOST}/{name}"
+        image, base = image or IMAGES[name], f"/v2/{self.host}/{name}"
         reply = self.expect(node.ask("HEAD", f"{base}/manifests/1", login), 200)
         self.assertEqual(reply.headers["Docker-Content-Digest"], image.digest)
         self.assertEqual(self.expect(node.ask("GET", f"{base}/manifests/{image.digest}", login), 200).body, image.manifest)
@@ -77,10 +80,85 @@ class IncidentScenario(NameScenario):
         return reply
 
     def tags(self, node, name, login=None):
-        return json.loads(self.expect(node.ask("GET", f"/v2/{HOST}/{name}/tags/list", login), 200).body)["tags"]
+        return json.loads(self.expect(node.ask("GET", f"/v2/{self.host}/{name}/tags/list", login), 200).body)["tags"]
 
 
 class Refusals(IncidentScenario):
+    def assert_refused(self, node, name, login=None):
+        self.expect(self.ask_tag(node, name, login), 401, 403)
+        self.expect(node.ask("HEAD", f"/v2/{HOST}/{name}/manifests/1", login), 401, 403)
+        self.assertNotIn(PROBLEM, problems(node))
+
+    def make_private(self):
+        self.registry.closed = {"a"}
+        self.registry.add("a", "1", IMAGES["next"])
+
+    def test_a_login_gets_the_new_build_of_a_repository_that_has_become_private(self):
+        granted = '[[access.rule]]\ncontent = "*"\nwho = "network:127.0.0.0/8"\ngrant = "private"\n'
+        for rules in "", granted:
+            with self.subTest(rules):
+                [node] = self.hub_nodes(more=rules)
+                self.assert_pulls(node, "a")
+                self.make_private()
+                self.assertIn("WWW-Authenticate", self.expect(self.ask_tag(node, "a"), 401).headers)
+                self.expect(node.ask("GET", f"/v2/{HOST}/a/tags/list"), 401)
+                self.shut_down(node)
+                node.start()
+                self.assert_refused(node, "a")
+                self.assert_pulls(node, "a", IMAGES["next"], LOGIN)
+                self.assert_refused(node, "a")
+                self.assertEqual([path for _, path, _ in self.registry.requests if path.startswith("/v2/") and "/a/" not in path], [])
+
+    def test_only_docker_hub_has_incidents(self):
+        [node] = self.hub_nodes()
+        self.assert_pulls(node, "a")
+        self.registry.incident = "registry", 401
+        self.assert_refused(node, "a")
+
+    def test_a_firewalls_page_and_a_rejection_of_the_nodes_login_are_no_answers(self):
+        self.registry = self.serve(Hub())
+        node = self.node()
+        node.configure(STAFF + self.registry.table(HOST, f'user = "ann"\npassword_file = "{node.write("password", "expired")}"'))
+        node.start()
+        self.assert_pulls(node, "a")
+        self.make_private()
+        self.assertIn("Warning", self.assert_pulls(node, "a", login=token("staff")).headers)
+        self.registry.hook = lambda request: (403, {"Content-Type": "text/html"}, b"<html>blocked</html>")
+        self.assertIn("Warning", self.assert_pulls(node, "a").headers)
+
+    def test_a_neighbors_statement_does_not_outrank_a_refusal(self):
+        one, two = self.hub_nodes(2, STAFF)
+        self.assert_pulls(one, "a")
+        self.wait_for_inventories(one, two)
+        self.make_private()
+        for login in None, token("staff"):
+            self.assert_refused(two, "a", login)
+        self.assert_pulls(two, "a", IMAGES["next"], LOGIN)
+
+    def test_a_refusal_passes_through_parents(self):
+        [parent] = self.hub_nodes(more=STAFF)
+        child = self.node(f'[upstream]\nparent = "{parent.url}"\n[registry]\n{STAFF}')
+        grandchild = self.node(f'[upstream]\nparent = "{child.url}"\n[registry]\n')
+        self.assert_pulls(grandchild, "a")
+        self.make_private()
+        for node, login in (child, None), (child, token("staff")), (grandchild, None):
+            self.assert_refused(node, "a", login)
+
+    def test_a_module_proxys_refusal_is_passed_on_also_through_a_parent(self):
+        proxy = self.serve(ModuleProxy())
+        proxy.hook = lambda request: (200, {"Content-Type": "text/plain"}, b"v1.0.0\n")
+        parent = self.node(f'[go]\nupstreams = "{proxy.url}"\nfresh_for = "0s"\n')
+        child = self.node(f'[upstream]\nparent = "{parent.url}"\n[go]\nfresh_for = "0s"\n')
+        self.expect(child.ask("GET", "/example.test/kit/@v/list"), 200)
+        for status, kind, expected in (403, "text/html", 200), (403, "text/plain", 403), (401, "text/plain", 502):
+            proxy.hook = lambda request, status=status, kind=kind: (status, {"Content-Type": kind}, b"refused")
+            for node in parent, child:
+                self.expect(node.ask("GET", "/example.test/kit/@v/list"), expected)
+
+
+class HubIncidents(IncidentScenario):
+    host = "docker.io"
+
     def test_public_content_is_served_while_everybody_is_refused(self):
         [node] = self.hub_nodes()
         for incident in ("registry", 401), ("registry", 403), ("tokens", 401), ("tokens", 403):
@@ -93,8 +171,8 @@ class Refusals(IncidentScenario):
                 for name, login in ("a", None), ("b", None), ("a", basic("ann", "expired")):
                     self.assertIn(str(incident[1]), self.assert_pulls(node, name, login=login).headers["Warning"])
                 self.assertEqual(self.tags(node, "a"), ["1"])
-                self.expect(node.ask("GET", f"/v2/{HOST}/a/manifests/2"), 401, 403)
-                self.assertIn(f"{HOST} refuses anonymous requests", node.command("status", check=False).stdout)
+                self.expect(node.ask("GET", f"/v2/{self.host}/a/manifests/2"), 401, 403)
+                self.assertIn(f"{self.host} refuses anonymous requests", node.command("status", check=False).stdout)
 
     def test_a_login_during_the_incident_does_not_make_the_image_private(self):
         [node] = self.hub_nodes()
@@ -107,20 +185,18 @@ class Refusals(IncidentScenario):
         [node] = self.hub_nodes()
         self.assert_pulls(node, "a")
         self.registry.closed = {"a"}
-        self.assertIn("Warning", self.assert_pulls(node, "a").headers, "nothing shows that others are served")
-        self.assert_pulls(node, "b")
-        for is_deleted in False, True:
-            if is_deleted:
-                del self.registry.manifests["b", "1"]
+        for has_official_image in False, True:
+            if has_official_image:
+                self.registry.add("alpine", "latest", IMAGES["b"])
             self.expect(self.ask_tag(node, "a"), 401)
-            self.expect(node.ask("GET", f"/v2/{HOST}/a/tags/list"), 401)
+            self.expect(node.ask("GET", f"/v2/{self.host}/a/tags/list"), 401)
             self.assertNotIn(PROBLEM, problems(node))
 
     def test_the_previous_build_is_served_if_the_tag_has_moved_without_its_layers(self):
         [node] = self.hub_nodes()
         self.assert_pulls(node, "a")
         # A blob is stored after its response has ended, and only a stored image becomes the previous build.
-        wait_until(lambda: node.command("warm", "--check", f"{HOST}/a:1", check=False).returncode == 0, "the image is stored")
+        wait_until(lambda: node.command("warm", "--check", f"{self.host}/a:1", check=False).returncode == 0, "the image is stored")
         self.registry.add("a", "1", IMAGES["next"])
         self.assertEqual(self.ask_tag(node, "a").body, IMAGES["next"].manifest)
         self.registry.incident = "registry", 401
@@ -143,7 +219,7 @@ class Refusals(IncidentScenario):
         self.expect(self.ask_tag(node, "a"), 401)
         self.assertNotIn(PROBLEM, problems(node))
 
-    def test_a_neighbors_content_is_served_and_shows_whether_a_refusal_stands(self):
+    def test_only_a_neighbors_public_content_is_served(self):
         one, two = self.hub_nodes(2, STAFF)
         self.registry.add("vault", "1", IMAGES["next"])
         self.registry.closed = {"vault"}
@@ -166,16 +242,19 @@ class Refusals(IncidentScenario):
         self.registry.incident = "registry", 401
         for child in first, second:
             self.assert_pulls(child, "a")
-        parent.configure(self.tables + '[[policy]]\nrepository = "a"\naction = "deny"\nreason = "recalled"\n')
+        parent.command("rm", f"{self.host}/library/a")
+        self.assert_pulls(first, "a")
+        parent.configure(self.tables + '[[policy]]\nrepository = "library/a"\naction = "deny"\nreason = "recalled"\n')
         parent.command("reload")
         self.assertIn(b"recalled", self.expect(self.ask_tag(first, "a"), 403).body)
         self.assertNotIn(PROBLEM, problems(first))
 
 
 class ClientNodes(IncidentScenario, ClientNodeScenario):
-    def test_a_client_node_gets_the_current_image_and_keeps_it_in_an_incident(self):
+    def test_a_client_node_gets_the_current_image_and_keeps_it_only_in_an_incident(self):
+        self.host = "docker.io"
         self.registry = self.serve(Hub())
-        till = self.till(self.seed_list_site(more=self.registry.table(HOST) + OPEN_TO_CLIENTS))
+        till = self.till(self.seed_list_site(more=self.registry.table(self.host) + OPEN_TO_CLIENTS))
         self.assert_pulls(till, "a")
         self.assert_pulls(self.members[0], "b")
         self.registry.add("a", "1", IMAGES["next"])
@@ -183,11 +262,14 @@ class ClientNodes(IncidentScenario, ClientNodeScenario):
         self.registry.incident = "registry", 401
         self.assert_pulls(till, "a", IMAGES["next"])
         self.assert_pulls(till, "b")
+        self.registry.incident = None
+        self.registry.closed = {"a"}
+        self.expect(self.ask_tag(till, "a"), 401, 403)
 
     def test_an_enrolled_site_serves_its_import_if_the_head_office_passes_a_refusal_on(self):
         self.registry = self.serve(Hub())
         self.registry.closed = {"meter"}
-        self.head_office(self.registry.table(HOST))
+        self.head_office(self.registry.table(self.host))
         self.enrolled_site(count=2)
         one, two = self.members
         self.expect(self.ask_tag(two, "meter"), 401, 403)

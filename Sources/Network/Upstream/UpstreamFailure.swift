@@ -19,6 +19,8 @@ public struct UpstreamErrorResponse: Sendable, Equatable {
     public var isPublic: Bool?
     /// `Edgenode-Tag-Time`, from a node that hosts the registry.
     public var tagTime: Int64?
+    /// `Edgenode-Cause`, from a node that passes on its upstream's failure.
+    package var cause: String?
     /// Whether another node generated or forwarded the error, in which case it does not reflect that node's
     /// health.
     public var isSecondHand = false

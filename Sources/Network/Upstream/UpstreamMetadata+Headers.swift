@@ -80,6 +80,7 @@ extension UpstreamErrorResponse {
         namespace = metadata.namespace
         isPublic = metadata.isPublic
         tagTime = metadata.tagTime
+        cause = headers.first(name: NodeHeaders.cause).map { String($0.prefix(64)) }
         isSecondHand =
             headers.first(name: NodeHeaders.proxyStatus)?.hasPrefix(NodeHeaders.proxyName) ?? false
     }

@@ -30,7 +30,9 @@ package struct ModuleSources: Sendable {
     package static func verdict(of failure: FetchFailure) -> NamePlan.Verdict {
         guard case .upstream(.refused(let refusal)) = failure else { return .none }
         if refusal.isNotFound { return .missing }
-        return refusal.status < 500 && refusal.status != 429 ? .refused : .none
+        if refusal.isDenialBySite { return .deniedBySite }
+        if refusal.isRefusalOfAnonymous { return .refused }
+        return refusal.status < 500 && refusal.status != 429 ? .rejected : .none
     }
 
     /// Returns whether a file is immutable and backed by more than other nodes: by a checksum database or by

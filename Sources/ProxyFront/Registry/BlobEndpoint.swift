@@ -27,14 +27,16 @@ package final class BlobEndpoint: Sendable {
     private let coordinator: FetchCoordinator
     private let misses: ScopedNegativeCache
     let stalePulls: StalePulls
+    private let failures: FailedDeliveries
     private let settings: RegistryServerSettings
     private let audit: any AuditLog
     private let logger: Logger
 
     init(
         source: any RegistrySource, access: RepositoryAccess, manifestStore: ManifestStore,
-        settings: RegistryServerSettings, audit: any AuditLog, logger: Logger
+        failures: FailedDeliveries, settings: RegistryServerSettings, audit: any AuditLog, logger: Logger
     ) {
+        self.failures = failures
         (self.source, self.access, self.manifestStore, coordinator) = (
             source, access, manifestStore, manifestStore.coordinator
         )
@@ -106,11 +108,23 @@ package final class BlobEndpoint: Sendable {
                     requester = other
                     continue
                 }
+                failures.note(error, of: .blob(digest), in: repository)
                 throw admitted.error(error)
             }
             guard case .cached(let link, let object) = opened else { return .body(opened) }
             // The blob was cached meanwhile, possibly with credentials that this client does not have.
             return try await linked(digest, link, object, admitted)
+        }
+    }
+
+    /// Requests an undelivered blob again, and records another failure.
+    /// - Parameter isCutShort: whether to wait for the end of the download.
+    func retry(_ digest: Digest, _ admitted: AdmittedRequest, isCutShort: Bool) async {
+        guard case .body(let opened)? = try? await lookUp(digest, admitted), isCutShort else { return }
+        do {
+            _ = try await OpenedContent(opened, as: admitted.repository.referenceName(of: digest)).complete()
+        } catch {
+            failures.note(FetchFailure(error), of: .blob(digest), in: admitted.repository)
         }
     }
 
@@ -248,7 +262,7 @@ package final class BlobEndpoint: Sendable {
     ) -> FetchRequest {
         let name = admitted.repository.referenceName(of: digest)
         let repository = admitted.repository
-        return FetchRequest(
+        var request = FetchRequest(
             name: name, expected: digest, limit: size ?? settings.blobLimit, size: size,
             fillLimit: count.map { fillLimit(for: $0) } ?? settings.fillLimit,
             contentType: MediaType.octets,
@@ -260,6 +274,13 @@ package final class BlobEndpoint: Sendable {
                 Fallback($0, onAnyFailure: true)
             },
             verifier: { DigestVerifier() })
+        // A download may fail after its response has begun, or after its clients have given up.
+        request.report = { [failures] failure, isCutShort in
+            guard let failure else { return failures.forget(.blob(digest), in: repository) }
+            guard DeliveryObstacle(failure) != nil else { return }
+            failures.note(failure, of: .blob(digest), in: repository, isCutShort: isCutShort)
+        }
+        return request
     }
 
     /// Returns the largest blob size that is fetched in full for a range of `count` bytes, so that

@@ -11,12 +11,8 @@ enum CachedTagNames: String {
     case all = "cached"
     /// The public ones among them.
     case `public`
-    /// A tag and a link of each of a few public repositories of a registry, without the prefix `oci/`.
-    case samples
 
-    private static let sampledRepositories = 8
-
-    /// Returns the list that a name stands for, and its repository or registry.
+    /// Returns the list that a name stands for, and its repository.
     static func parse(_ name: ReferenceName) -> (CachedTagNames, subject: String)? {
         let parts = name.text.dropFirst(Repository.tagsPrefix.count).split(separator: "@")
         guard parts.count == 2, let view = CachedTagNames(rawValue: String(parts[1])) else { return nil }
@@ -37,11 +33,6 @@ enum CachedTagNames: String {
     func entries(_ subject: String, in store: ChunkStore, includesPrivate: Bool = false) async throws -> [(
         text: String, reference: Reference
     )] {
-        guard self != .samples else {
-            return try await Self.samples(of: subject, in: store).map {
-                (String($0.name.text.dropFirst(Repository.prefix.count)), $0)
-            }
-        }
         let start = "\(Repository.prefix)\(subject):"
         return try await store.references(prefix: start)
             .filter { $0.access == .public || self == .all && includesPrivate }
@@ -59,17 +50,5 @@ enum CachedTagNames: String {
                 access: entries.allSatisfy { $0.reference.access == .public } ? .public : .private)
             return (reference, bytes)
         }
-    }
-
-    /// Returns the most recently confirmed repositories first. Reads at most two references of each repository.
-    private static func samples(of registry: String, in store: ChunkStore) async throws -> [Reference] {
-        let references = try await store.references(prefix: "\(Repository.prefix)\(registry)/") { reference in
-            // Tags sort before digests, and no character of a name sorts between `@` and `A`.
-            RepositoryKey(reference.name.text).map { $0.repository + ($0.isTag ? "@" : "A") }
-        }
-        let fetched = references.filter { $0.access == .public && !$0.isImported }
-        return Dictionary(grouping: fetched) { RepositoryKey($0.name.text)?.repository }.values
-            .sorted { ($0[0].checked, $0[0].name.text) > ($1[0].checked, $1[0].name.text) }
-            .prefix(sampledRepositories).flatMap(\.self)
     }
 }

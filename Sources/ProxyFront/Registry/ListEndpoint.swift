@@ -30,7 +30,7 @@ package final class ListEndpoint: Sendable {
 
     private let source: any RegistrySource
     private let access: RepositoryAccess
-    private let refusals: AnonymousRefusals
+    private let incident: DockerHubIncident
     private let names: NamePuller
     private let coordinator: FetchCoordinator
     private let freshFor: Duration
@@ -39,11 +39,11 @@ package final class ListEndpoint: Sendable {
 
     /// - Parameter freshFor: how long a list is served without revalidation.
     init(
-        source: any RegistrySource, access: RepositoryAccess, refusals: AnonymousRefusals, names: NamePuller,
+        source: any RegistrySource, access: RepositoryAccess, incident: DockerHubIncident, names: NamePuller,
         coordinator: FetchCoordinator,
         freshFor: Duration, logger: Logger
     ) {
-        self.refusals = refusals
+        self.incident = incident
         (self.source, self.access, self.names) = (source, access, names)
         (self.coordinator, self.freshFor, self.logger) = (coordinator, freshFor, logger)
     }
@@ -56,7 +56,7 @@ package final class ListEndpoint: Sendable {
         joined: @escaping @Sendable (_ last: [UInt8]?) async -> [UInt8]?
     ) async throws(FetchFailure) -> (content: NamedContent, stale: Staleness?) {
         let list = RepositoryList(
-            name: name, contentType: type, admitted: admitted, access: access, refusals: refusals,
+            name: name, contentType: type, admitted: admitted, access: access, incident: incident,
             source: source,
             clock: coordinator.clock, freshFor: min(freshFor, admitted.upstream.freshFor ?? freshFor),
             ask: ask,

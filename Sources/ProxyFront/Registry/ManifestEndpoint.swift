@@ -1,3 +1,4 @@
+import Bandwidth
 import ChunkStore
 import HTTPFront
 import OCI
@@ -16,6 +17,8 @@ package final class ManifestEndpoint: Sendable {
     private static let revalidationLimit = 4
 
     let access: RepositoryAccess
+    let retries: DeliveryRetries
+    private let blobs: BlobEndpoint
     private let names: NamePuller
     private let manifests: ManifestFetch
     private let manifestStore: ManifestStore
@@ -28,8 +31,12 @@ package final class ManifestEndpoint: Sendable {
 
     init(
         access: RepositoryAccess, names: NamePuller, manifests: ManifestFetch, manifestStore: ManifestStore,
-        pulls: PullTracker?, tags: TagAuthoritySlot, audit: any AuditLog
+        blobs: BlobEndpoint, pulls: PullTracker?, tags: TagAuthoritySlot, audit: any AuditLog
     ) {
+        self.blobs = blobs
+        retries = DeliveryRetries(
+            failures: manifests.failures, clock: manifests.coordinator.monotonicClock,
+            logger: manifestStore.logger)
         self.tags = tags
         self.pulls = pulls
         (self.access, self.names, self.manifests) = (access, names, manifests)
@@ -51,7 +58,7 @@ package final class ManifestEndpoint: Sendable {
         var tag: Tag?
         if case .tag(let mutable) = reference {
             guard coordinator.isFresh(cached, for: admitted.freshFor(mutable)),
-                !admitted.request.wantsRenewal,
+                !admitted.request.wantsRenewal, manifests.failures.all(in: admitted.repository).isEmpty,
                 AcceptList(admitted.request.headers).accepts(cached.contentType),
                 tags.authority?.permits(cached.digest, for: name) != false
             else { return nil }
@@ -119,7 +126,7 @@ package final class ManifestEndpoint: Sendable {
         var digest = ruling.digest
         if ruling.isProvisional {
             let answer: Result<Found, RegistryError>
-            do { answer = .success(try await resolve(tag, admitted)) } catch {
+            do { answer = .success(try await resolve(tag, admitted, isRolledOut: true)) } catch {
                 if error.isOwnDenial { throw error }
                 answer = .failure(error)
             }
@@ -133,7 +140,9 @@ package final class ManifestEndpoint: Sendable {
         return (try await manifest(digest, allowedFor: admitted), nil)
     }
 
-    private func resolve(_ tag: Tag, _ admitted: AdmittedRequest) async throws(RegistryError) -> Found {
+    private func resolve(_ tag: Tag, _ admitted: AdmittedRequest, isRolledOut: Bool = false)
+        async throws(RegistryError) -> Found
+    {
         let repository = admitted.repository
         let cached = await manifestStore.manifest(repository.referenceName(of: tag))
         let known = cached?.reference.digest
@@ -143,22 +152,19 @@ package final class ManifestEndpoint: Sendable {
             try await access.demand(cached.reference, admitted, probe: probe)
             return (cached, nil)
         }
-        let requested = requested(.tag(tag), known: known, admitted)
+        var requested = requested(.tag(tag), known: known, admitted)
+        requested.isRolledOut = isRolledOut
         var open = cached
         if let cached, await !access.mayHave(cached.reference, admitted, probe: requested.probe) {
             open = nil
         }
         switch await requested.answer(from: names, cached: open) {
-        case .found(var content, let stale):
+        case .found(var content, var stale):
             if stale == nil { content = await negotiate(content, tag, admitted) }
             if content.source == .peer, content.reference.isImported {
                 await requested.waitForParts(of: content)
             }
-            // Do not substitute if the upstream is only slow: the new image's download may be saturating the
-            // WAN link.
-            if let stale, stale.isUpstreamUnusable || requested.isUnreachable || requested.isSilent {
-                content = await requested.substitute(for: content, of: tag) ?? content
-            }
+            (content, stale) = await earlierBuilds(of: tag, requested).choice(over: (content, stale))
             if content.reference.digest != known {
                 try await access.enforcePolicy(
                     on: .image(repository, tag: tag, digest: content.reference.digest))
@@ -167,10 +173,39 @@ package final class ManifestEndpoint: Sendable {
         case .failed(let failure, let isKept):
             // This node or a peer has the manifest. Clients send their credentials only after a challenge.
             if requested.withheld.current != nil { throw admitted.privacyError }
-            if let cached, open == nil, isKept || !failure.isVerdict || cached.reference.isImported {
+            if let cached, open == nil,
+                NamePlan.challenges(
+                    isAnswer: failure.isVerdict && !isKept, hiddenEntryIsImported: cached.reference.isImported
+                )
+            {
                 throw admitted.privacyError
             }
-            throw admitted.error(failure)
+            throw admitted.error(failure, withholding: requested.obstacleToNewTarget(failure))
+        }
+    }
+
+    private func earlierBuilds(of tag: Tag, _ requested: RequestedManifest) -> EarlierBuilds {
+        let client = requested.admitted.request(for: .manifest(.tag(tag)))
+        return EarlierBuilds(requested: requested, tag: tag, names: names, retries: retries) { part in
+            await StoreUse.unrecorded { await self.retry(part, for: client) }
+        }
+    }
+
+    /// Requests an undelivered part again. Its failure ends unless it meets an obstacle again.
+    private func retry(_ part: FailedDeliveries.Part, for client: AdmittedRequest) async {
+        let (failures, repository) = (manifests.failures, client.repository)
+        guard manifests.source.isAsked(repository.registry), let failure = failures.all(in: repository)[part]
+        else { return }
+        switch part {
+        case .target(let tag): await Flow.$isPrefetch.withValue(true) { await revalidate(tag, client) }
+        case .manifest(let digest):
+            _ = try? await manifest(digest, allowedFor: client.request(for: .manifest(.digest(digest))))
+        case .blob(let digest):
+            await blobs.retry(
+                digest, client.request(for: .blob(digest)), isCutShort: failure.isCutShort)
+        }
+        if failures.all(in: repository)[part]?.latest == failure.latest {
+            failures.forget(part, in: repository)
         }
     }
 

@@ -11,7 +11,8 @@ import Upstream
 struct ManifestFetch: Sendable {
     let source: any RegistrySource
     let access: RepositoryAccess
-    let refusals: AnonymousRefusals
+    let incident: DockerHubIncident
+    let failures: FailedDeliveries
     let coordinator: FetchCoordinator
     /// The delay before each retry of a failed upstream request.
     let retryPauses: [Duration]
@@ -38,7 +39,7 @@ struct ManifestFetch: Sendable {
         do throws(UpstreamFailure) {
             let metadata = try await source.head(
                 .tag(tag), of: repository, accept: accept.types, as: requester)
-            if metadata.access == .public { refusals.served(by: repository.registry) }
+            if metadata.access == .public { incident.served(by: repository.registry) }
             return metadata
         } catch {
             throw .upstream(error)

@@ -3,6 +3,7 @@ import GoProxyCore
 import OCIClient
 import PullThrough
 import RegistryCore
+import Routing
 import Support
 import Upstream
 
@@ -11,7 +12,7 @@ protocol RegistryResource: NamedResource {
     var admitted: AdmittedRequest { get }
     var access: RepositoryAccess { get }
     var source: any RegistrySource { get }
-    var refusals: AnonymousRefusals { get }
+    var incident: DockerHubIncident { get }
     /// Checks whether the upstream serves the resource to a given identity.
     var probe: RepositoryAccess.Probe { get }
 }
@@ -28,7 +29,13 @@ extension RegistryResource {
     /// Looks the resource up as recently as the request demands.
     func answer(from names: NamePuller, cached: NamedContent?) async -> NamedResult {
         if admitted.needsCurrent { return await names.currentAnswer(self, cached: cached) }
-        return await names.answer(self, cached: cached, isRefresh: admitted.request.wantsRenewal)
+        let result = await names.answer(self, cached: cached, isRefresh: admitted.request.wantsRenewal)
+        // A child node may have what this one lacks, and serves it only in an outage.
+        guard admitted.isFromNode, case .failed(let failure, _) = result,
+            verdict(ofResponse: failure) == .refused,
+            await incident.affects(registry)
+        else { return result }
+        return .failed(.upstream(.unable(upstream: upstream, reason: "it refuses all anonymous requests")))
     }
 
     var upstream: String { admitted.repository.registry.text }
@@ -40,16 +47,25 @@ extension RegistryResource {
         access.requester(after: failure, to: requester, for: admitted)
     }
 
-    func verdict(of failure: FetchFailure) -> NamePlan.Verdict {
+    var audience: NamePlan.Audience { admitted.audience }
+    var clientMayLogIn: Bool { admitted.mayLogIn }
+
+    func verdict(of failure: FetchFailure) -> NamePlan.Verdict { verdict(ofResponse: failure) }
+
+    /// Returns what a failure implies by itself.
+    func verdict(ofResponse failure: FetchFailure) -> NamePlan.Verdict {
+        guard case .upstream(.refused(let response)) = failure else { return .none }
+        if response.isDenialBySite { return .deniedBySite }
         guard failure.needsAuthentication else { return failure.isNotFound ? .missing : .none }
-        return failure.isDenialOfParent ? .denied : .refused
+        if failure.isDenialOfParent { return .denied }
+        return response.isRefusalOfAnonymous ? .refused : .rejected
     }
 
-    /// A parent decides for its children whether a refusal stands.
     func refusesEverybody(whileCached cached: Reference?) async -> Bool {
-        guard (connection?.upstream ?? admitted.upstream).parents.isEmpty else { return false }
-        return await refusals.concernEverybody(admitted.repository, whileCached: cached)
+        await incident.excuses(admitted.repository, at: registry, whileCached: cached)
     }
+
+    private var registry: RegistryUpstream { connection?.upstream ?? admitted.upstream }
 
     /// Nil on a client node, whose `DirectRegistries` know whether the site and the registry respond.
     var connection: RegistryConnection? {

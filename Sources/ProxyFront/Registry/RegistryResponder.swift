@@ -73,20 +73,22 @@ public final class RegistryResponder: Responder {
                 timeout: settings.refreshTimeout, missFor: settings.missFor,
                 missForAtLeast: settings.missForAtLeast ?? settings.missFor,
                 missesAtMost: settings.missesAtMost), coordinator: coordinator, logger: logger)
-        let refusals = AnonymousRefusals(
+        let incident = DockerHubIncident(
             source: source, coordinator: coordinator, isEnabled: settings.servesWhenRefused, logger: logger)
         connections?.followNeighbors(coordinator.outages)
+        let deliveries = FailedDeliveries(clock: coordinator.monotonicClock)
+        blobs = BlobEndpoint(
+            source: source, access: rights, manifestStore: manifestStore, failures: deliveries,
+            settings: settings, audit: audit, logger: logger)
         manifests = ManifestEndpoint(
             access: rights, names: names,
             manifests: ManifestFetch(
-                source: source, access: rights, refusals: refusals, coordinator: coordinator,
+                source: source, access: rights, incident: incident, failures: deliveries,
+                coordinator: coordinator,
                 retryPauses: settings.retryPauses),
-            manifestStore: manifestStore, pulls: pulls, tags: tags, audit: audit)
-        blobs = BlobEndpoint(
-            source: source, access: rights, manifestStore: manifestStore, settings: settings, audit: audit,
-            logger: logger)
+            manifestStore: manifestStore, blobs: blobs, pulls: pulls, tags: tags, audit: audit)
         let lists = ListEndpoint(
-            source: source, access: rights, refusals: refusals, names: names, coordinator: coordinator,
+            source: source, access: rights, incident: incident, names: names, coordinator: coordinator,
             freshFor: settings.listsFreshFor, logger: logger)
         catalog = CatalogEndpoint(
             directory: directory, store: coordinator.store, host: host, access: access,
@@ -112,8 +114,12 @@ public final class RegistryResponder: Responder {
         hosted != nil && (method == .put || method == .patch || method == .post)
     }
 
-    /// Delivers queued pushes until the task is cancelled.
-    public func maintain() async { await host?.deliverPushes() }
+    /// Delivers queued pushes, and retries undelivered images, until the task is cancelled.
+    public func maintain() async {
+        async let retries: Void = manifests.retries.run()
+        await host?.deliverPushes()
+        await retries
+    }
 
     /// The undelivered pushes of each upstream registry, by name.
     public var pushes: [String: NodeStatus.Registry.Pushes] { host?.pushes ?? [:] }

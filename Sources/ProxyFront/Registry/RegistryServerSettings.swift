@@ -5,7 +5,7 @@ import RegistryCore
 public struct RegistryServerSettings: Sendable {
     /// How long a client waits for the upstream to revalidate a stale cached tag.
     public var refreshTimeout: Duration = .seconds(3)
-    /// Whether public content is served while its registry refuses all anonymous requests.
+    /// Whether public content is served while Docker Hub refuses all anonymous requests.
     package var servesWhenRefused = true
     /// How long a "not found" response from the upstream is cached.
     public var missFor: Duration = .seconds(60)

@@ -19,7 +19,7 @@ struct RepositoryList: RegistryResource {
     let contentType: String
     let admitted: AdmittedRequest
     let access: RepositoryAccess
-    let refusals: AnonymousRefusals
+    let incident: DockerHubIncident
     let source: any RegistrySource
     let clock: StoreClock
     let freshFor: Duration

@@ -22,6 +22,8 @@ struct RequestedManifest: RegistryResource {
     let regressions: TagRegressionCheck
     /// Fulfilled if peers resolve the tag to a manifest that this client may not read.
     let withheld = OneShot<Void>()
+    /// Whether a rollout decides the tag.
+    var isRolledOut = false
 
     private var repository: Repository { admitted.repository }
     private var tagsInUse: TagsInUse { manifests.coordinator.store.tagsInUse }
@@ -32,7 +34,7 @@ struct RequestedManifest: RegistryResource {
     var name: ReferenceName { repository.referenceName(of: reference) }
     var access: RepositoryAccess { manifests.access }
     var source: any RegistrySource { manifests.source }
-    var refusals: AnonymousRefusals { manifests.refusals }
+    var incident: DockerHubIncident { manifests.incident }
 
     /// Probes the tag or, if it no longer exists, its last digest. Credentials that grant access to either
     /// are valid.
@@ -83,6 +85,21 @@ struct RequestedManifest: RegistryResource {
     func fetch(
         as requester: UpstreamIdentity, over cached: NamedContent?
     ) async throws(FetchFailure) -> NamedContent {
+        var hasMoved = false
+        do throws(FetchFailure) {
+            let content = try await fetch(as: requester, over: cached, hasMoved: &hasMoved)
+            manifests.failures.forget(part, in: repository)
+            return content
+        } catch {
+            note(error, hasMoved: hasMoved)
+            throw error
+        }
+    }
+
+    /// - Parameter hasMoved: set once the registry has resolved the tag to a manifest that the zone lacks.
+    private func fetch(
+        as requester: UpstreamIdentity, over cached: NamedContent?, hasMoved: inout Bool
+    ) async throws(FetchFailure) -> NamedContent {
         switch reference {
         case .digest(let digest):
             let given = await manifests.fromPeers(digest, of: repository) {
@@ -94,9 +111,9 @@ struct RequestedManifest: RegistryResource {
             guard let cached, cached.reference.isOfManifest else {
                 // The tag may have been cached before and then removed.
                 await previous.forget(tag)
-                return try await resolve(tag, as: requester)
+                return try await resolve(tag, as: requester, hasMoved: &hasMoved)
             }
-            let content = try await revalidate(tag, cached, as: requester)
+            let content = try await revalidate(tag, cached, as: requester, hasMoved: &hasMoved)
             await previous.note(tag, from: cached.reference, to: content.reference.digest)
             return content
         }
@@ -106,12 +123,13 @@ struct RequestedManifest: RegistryResource {
     /// and peers supply the manifest. Signature tags also use HEAD, because clients look them up for every
     /// image and they rarely exist.
     private func resolve(
-        _ tag: Tag, as requester: UpstreamIdentity
+        _ tag: Tag, as requester: UpstreamIdentity, hasMoved: inout Bool
     ) async throws(FetchFailure) -> NamedContent {
         if manifests.coordinator.peers != nil || tag.isOfDigest {
             do throws(FetchFailure) {
                 let metadata = try await manifests.head(tag, of: repository, as: requester)
                 if let given = await fromPeers(tag, metadata) { return given }
+                hasMoved = metadata.digest != nil
             } catch {
                 // For other errors, continue with a GET, whose response is more informative.
                 if case .upstream(let failure) = error, failure.isOutage { throw error }
@@ -123,7 +141,7 @@ struct RequestedManifest: RegistryResource {
 
     /// Revalidates a cached tag. Sends a GET only if the new digest is not cached.
     private func revalidate(
-        _ tag: Tag, _ cached: NamedContent, as requester: UpstreamIdentity
+        _ tag: Tag, _ cached: NamedContent, as requester: UpstreamIdentity, hasMoved: inout Bool
     ) async throws(FetchFailure) -> NamedContent {
         // The pool's failure names the cause, which decides whether a current lookup was refused.
         guard !isUnreachable || CurrentLookup.isActive else {
@@ -150,6 +168,7 @@ struct RequestedManifest: RegistryResource {
             return await confirmed(tagged(link.reference), link.object, metadata)
         }
         if let given = await fromPeers(tag, metadata) { return given }
+        hasMoved = true
         do throws(FetchFailure) {
             var manifest = try await manifests.get(.digest(digest), of: repository, as: requester)
             manifest.tagTime = metadata.tagTime
@@ -261,16 +280,18 @@ struct RequestedManifest: RegistryResource {
         return tag.isOfDigest || manifests.coordinator.peers != nil
     }
 
-    /// Returns an image to serve during an outage in place of `current`, if that cannot be pulled.
-    func substitute(for current: NamedContent, of tag: Tag) async -> NamedContent? {
-        let (coordinator, cached) = (manifests.coordinator, current.reference)
-        if let earlier = await previous.substitute(for: cached, of: tag) { return earlier.image }
-        // Once the upstream has confirmed a tag again, machines probably run its image.
-        guard coordinator.peers != nil, !cached.isImported,
-            cached.checked.milliseconds - cached.learned.milliseconds < 1000,
-            await !availability.isPullable(cached.digest)
-        else { return nil }
-        return await coordinator.usableContent(of: self, otherThan: cached.digest)
+    /// Returns an earlier build to serve in place of `current`, if that cannot be pulled.
+    func image(of source: NamePlan.EarlierBuild, replacing current: Reference, of tag: Tag) async
+        -> NamedContent?
+    {
+        switch source {
+        case .previous: return await previous.substitute(for: current, of: tag)?.image
+        case .ofNeighbor:
+            guard manifests.coordinator.peers != nil, await !availability.isPullable(current.digest) else {
+                return nil
+            }
+            return await manifests.coordinator.usableContent(of: self, otherThan: current.digest)
+        }
     }
 
     /// Waits briefly until gossip has announced the parts of a peer's import. Otherwise a pull right after the import

@@ -201,15 +201,18 @@ import Upstream
         }
     }
 
-    @Test func rejectedLoginDoesNotHideCachedContent() async throws {
+    @Test(arguments: [true, false])
+    func refusalHidesCachedContentUnlessTheNodesLoginWasRejected(hasLogin: Bool) async throws {
         let path = "/example.com/toy/@v/list"
         try await FaultUpstream.serving { asked in
             [.send(asked.count == 1 ? .answer(200, "v1.0.0\n") : .answer(403, "who are you?"))]
         } _: { upstream in
-            try await TestNode.running(TestNode.Settings(upstream.url)) { node in
-                _ = await node.get(path)
+            let settings = try RedirectedModuleTests.settings(upstream.url, loginAt: upstream.url)
+            try await TestNode.running(hasLogin ? settings : TestNode.Settings(upstream.url)) { node in
+                _ = await node.get(path, headers: RedirectedModuleTests.insider)
                 node.clock.advance(seconds: 86_400)
-                #expect(await node.get(path).text == "v1.0.0\n")
+                let got = await node.get(path, headers: RedirectedModuleTests.insider)
+                #expect(got.text == (hasLogin ? "v1.0.0\n" : "who are you?"))
                 #expect(upstream.count(path) == 2)
             }
         }

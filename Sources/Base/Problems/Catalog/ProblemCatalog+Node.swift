@@ -5,7 +5,8 @@ extension ProblemCatalog {
             .nodeStopping, .storeUnreadable, .storeNotWritable, .contentUnavailableOffline, .zoneTooSmall,
             .cachedContentCorrupt, .standalone, .standaloneJoinFailed, .standaloneWrongKey, .nodeKeyShared,
             .peerKeyShared, .clusterCertificateExpiring, .tlsCertificateExpiring, .tlsCertificateExpired,
-            .changedFilesNotLoaded, .credentialsRevoked, .registryRefusesAnonymous, .unclassifiedAlarm,
+            .changedFilesNotLoaded, .credentialsRevoked, .registryRefusesAnonymous, .newBuildUndelivered,
+            .unclassifiedAlarm,
         ])
 }
 
@@ -44,7 +45,7 @@ extension ProblemCode {
 
     package static let registryRefusesAnonymous = ProblemCode(
         "registry_refuses_anonymous", .warning,
-        summary: "a registry refuses anonymous requests for content that was public",
+        summary: "Docker Hub refuses anonymous requests even for its official images",
         text: """
             {subject} refuses anonymous requests for its public repositories; cached images are served without \
             checking their tags
@@ -54,6 +55,16 @@ extension ProblemCode {
             repositories to its [[registry.upstream]], and an [[access.rule]] that grants the clients \
             "private" for oci/{subject}/*; to pass the refusal on to clients, set \
             registry.serve_when_refused = false. After either change, reload the node
+            """)
+
+    package static let newBuildUndelivered = ProblemCode(
+        "new_build_undelivered", .warning,
+        summary: "a tag has moved, but its registry does not deliver the new build",
+        text:
+            "{subject} has moved, but its previous build is served, because the new one cannot be fetched: {reason}",
+        remedy: """
+            wait until the registry delivers again; the node keeps trying. If its rate limit is exhausted, add a \
+            login with a higher limit to its [[registry.upstream]], and reload the node
             """)
 
     package static let contentUnavailableOffline = ProblemCode(

@@ -122,6 +122,12 @@ package enum GoResponses {
 
     /// - Parameter isKept: whether upstream is unreachable and `refusal` is its last cached response.
     package static func relayed(_ refusal: UpstreamErrorResponse, isKept: Bool = false) -> Response {
+        var response = response(relaying: refusal, isKept: isKept)
+        if refusal.isRefusalOfAnonymous { response.headers.add(NodeHeaders.cause, NodeHeaders.refusedCause) }
+        return response
+    }
+
+    private static func response(relaying refusal: UpstreamErrorResponse, isKept: Bool) -> Response {
         guard (400...599).contains(refusal.status) else {
             return problem(
                 502, "bad gateway: \(refusal.upstreamName) returned the unexpected status \(refusal.status)")

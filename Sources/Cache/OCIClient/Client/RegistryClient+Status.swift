@@ -115,6 +115,9 @@ extension RegistryConnection {
         return Self.shortest(logins.map { limits.left(kind, $0, at: endpoint.upstream.name) })
     }
 
+    /// Whether every endpoint has answered HEAD requests with 429 for every identity.
+    package var isPaused: Bool { endpoints.allSatisfy { rest(of: .head, at: $0) != nil } }
+
     /// Returns nil if any element is nil.
     private static func shortest(_ backoffs: [Duration?]) -> Duration? {
         backoffs.contains(nil) ? nil : backoffs.compactMap(\.self).min()

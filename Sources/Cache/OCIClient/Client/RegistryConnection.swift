@@ -189,7 +189,7 @@ package final class RegistryConnection: Sendable {
                     try limits.check(registryRequest.kind, key, at: endpoint.upstream.name)
                 }
                 if !permit.isRepeated { challenges += 1 }
-                guard refusal.status == 401, challenges <= 2,
+                guard refusal.status == 401, !endpoint.upstream.isParent, challenges <= 2,
                     let next = try await endpoint.authorizer.permit(
                         after: await self.challenges(of: refusal, at: endpoint), of: permit, for: bearer)
                 else { throw .refused(refusal.markingAuthenticated(with: login)) }
@@ -269,6 +269,7 @@ package final class RegistryConnection: Sendable {
     /// Maps a parent's non-authoritative error to an outage, so that cached content is still served.
     private static func outage(_ refusal: UpstreamErrorResponse, of parent: Endpoint) -> UpstreamFailure? {
         switch refusal.status {
+        case 401 where refusal.isRefusalOfAnonymous: nil
         case 401, 407:
             .unable(
                 upstream: parent.upstream.name,

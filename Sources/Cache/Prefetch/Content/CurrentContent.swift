@@ -82,6 +82,8 @@ package struct CurrentContent: ContentService {
             return try await fetch(current)
         } catch {
             guard error.kind == .unavailable, !error.isInterruption else { throw error }
+            // The cache has only an earlier build of a tag that has moved.
+            if error.description.contains(DeliveryObstacle.movedNotice) { throw error }
             outage = error
         }
         if let registry, outage.description.contains(" timed out ") {

@@ -196,7 +196,7 @@ package final class Download: Sendable {
             return (effects, state.progress.take(), state.outage, state.plan.awaitedOutage)
         }
         progress?.fulfil(())
-        if let failure { outage.fulfil(failure) }
+        if let failure, outage.fulfil(failure) { request.report?(FetchFailure(failure), false) }
         return effects
     }
 
@@ -274,6 +274,13 @@ package final class Download: Sendable {
             ingest?.fail(failure)
             await ingest?.abandon()
         }
+    }
+
+    /// Passes the outcome to `FetchRequest.report`.
+    func reportEnd() {
+        let hadBegun = if case .success = head.current { true } else { false }
+        let failure: FetchFailure? = if case .failure(let failure) = proven.current { failure } else { nil }
+        request.report?(failure, hadBegun)
     }
 
     /// Whether the download failed in a way that another attempt may avoid.

@@ -185,6 +185,7 @@ public final class FetchCoordinator: Sendable {
         RequestChain.detached {
             await Flow.$current.withValue(download.flow) { await download.run() }
             self.metrics.inFlight.subtract()
+            download.reportEnd()
             let next: Download? = self.downloads.withLock { downloads in
                 guard downloads[download.request.key] === download else { return nil }
                 downloads[download.request.key] = nil

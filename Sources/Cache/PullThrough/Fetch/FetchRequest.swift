@@ -43,6 +43,9 @@ public struct FetchRequest: Sendable {
     package var verifier: @Sendable () -> any BodyVerifier
     /// Called once the body is in the store.
     package var stored: @Sendable (Reference) -> Void
+    /// Called with the failure, or nil, when the download that this request has started ends, and with the failure when
+    /// it begins to wait for the link. `isCutShort` says that a failure has ended responses that had begun.
+    package var report: (@Sendable (FetchFailure?, _ isCutShort: Bool) -> Void)?
 
     package init(
         name: ReferenceName, expected: Digest? = nil, limit: Int64, size: Int64? = nil,

@@ -14,6 +14,10 @@ extension UpstreamErrorResponse {
 
     /// A one-line message for users: the registry's error message, or the first line of a text body.
     package var words: String {
+        // The response to a HEAD request has no body.
+        if body.isEmpty, let obstacle = cause.flatMap(DeliveryObstacle.init(rawValue:)) {
+            return obstacle.notice
+        }
         let message = RegistryErrorBody.decode(body)?.errors.first?.message
         let text = message ?? String(decoding: body.prefix(1000), as: UTF8.self)
         let line = text.split(whereSeparator: \.isNewline).first ?? "status \(status)"
@@ -22,6 +26,14 @@ extension UpstreamErrorResponse {
             rest.ranges(of: marker).last.map { rest[$0.upperBound...] } ?? rest
         }
         return String(news.prefix(500))
+    }
+
+    /// Whether the origin has refused a request that had no login, as opposed to the login of this node or of a parent.
+    /// A web page comes from a firewall or a proxy.
+    package var isRefusalOfAnonymous: Bool {
+        if isOfParent { return cause == NodeHeaders.refusedCause }
+        let isPage = challenges.isEmpty && contentType?.lowercased().hasPrefix("text/html") == true
+        return (status == 401 || status == 403) && !authenticated && !isPage
     }
 
     /// Whether the response appears to come from a registry rather than a load balancer or firewall: it has

@@ -56,6 +56,9 @@ package struct NamePlan: Sendable, Equatable {
     }
 
     package var cached: Cached?
+    package var audience = Audience.client
+    /// Whether the client can reply to a refusal with a login that the node would pass on.
+    package var clientMayLogIn = false
 
     package init(cached: Cached?) { self.cached = cached }
 
@@ -80,64 +83,5 @@ package struct NamePlan: Sendable, Equatable {
         case .unlimited(let isVerified): return isVerified ? .serve : .serveAndAsk
         case .limited: return cached.isFresh ? .serve : isSlow ? .serveAndAsk : .ask
         }
-    }
-
-    /// What an upstream failure implies about the resource.
-    package enum Verdict: Sendable, Equatable {
-        /// The resource does not exist.
-        case missing
-        /// The identity used for the request has no access to the resource.
-        case refused
-        /// Upstream refuses all anonymous requests, which says nothing about content that was public.
-        case refusedToEverybody
-        /// A parent denies the request.
-        case denied
-        /// The failure implies nothing: upstream is unreachable, busy, broken or slow.
-        case none
-    }
-
-    /// A substitute for upstream's response.
-    package enum FallbackSource: Sendable, Equatable {
-        /// A trusted statement of a peer, if it is newer than the node's own answer.
-        case statement
-        /// Like `statement`, for public content only.
-        case publicStatement
-        /// The latest import that the node or a trusted peer has.
-        case imported
-        /// The cached entry, or content synthesized from other cached content.
-        case cached
-        /// Upstream's last "not found" response.
-        case refusal
-    }
-
-    /// Returns the fallbacks to try, in order, before the failure is reported.
-    /// - Parameter asNode: whether upstream refused the node's own credentials, while the node's access rules
-    ///   admit the client.
-    package func fallbackSources(after verdict: Verdict, asNode: Bool) -> [FallbackSource] {
-        let isOwnImport = cached.map { $0.isImported && !$0.isSecondHand } ?? false
-        let isPublic = cached?.isPublic == true
-        let ifAdmitted: [FallbackSource] = cached != nil && asNode ? [.cached] : []
-        switch verdict {
-        case .missing: return isOwnImport ? [.cached] : [.imported]
-        case .denied: return ifAdmitted
-        case .refused:
-            // The refusal may have ended the client's access to private content.
-            guard cached == nil || isPublic || asNode else { return [] }
-            return isOwnImport ? [.cached] : [.imported] + ifAdmitted
-        case .refusedToEverybody:
-            guard cached == nil || isPublic, !isOwnImport else {
-                return fallbackSources(after: .refused, asNode: asNode)
-            }
-            return [.publicStatement, .imported, .cached]
-        case .none: return isOwnImport ? [.cached] : [.statement, .cached, .refusal]
-        }
-    }
-
-    /// Returns the fallbacks that give only an import, for a name that upstream may not know.
-    func importSources(after verdict: Verdict, asNode: Bool) -> [FallbackSource] {
-        guard verdict == .missing || verdict == .refused,
-            !fallbackSources(after: verdict, asNode: asNode).isEmpty
-        else { return [] }
-        return fallbackSources(after: .missing, asNode: asNode)
     }
 }

@@ -80,9 +80,14 @@ extension NamePuller {
     }
 
     func stale(_ content: NamedContent, outage: String?) -> NamedResult {
+        .found(content, stale: staleness(of: content, outage: outage))
+    }
+
+    /// Counts and logs content that is served although upstream has not confirmed it.
+    package func staleness(of content: NamedContent, outage: String?) -> Staleness {
         coordinator.metrics.stale.add()
         if let outage { logger.notice("serving stale \(content.reference.name): \(outage)") }
-        return .found(content, stale: Staleness(age: coordinator.age(of: content.reference), outage: outage))
+        return Staleness(age: coordinator.age(of: content.reference), outage: outage)
     }
 
     /// Returns the entries that several peers' lists have in common. The lists were fetched at different

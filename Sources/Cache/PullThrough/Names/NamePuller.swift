@@ -151,29 +151,25 @@ package final class NamePuller: Sendable {
         }
         let verdict = resource.verdict(of: failure)
         var suspected: UntrustedHolders?
-        // The site's nodes decide what a client node may serve.
-        if case .upstream(.refused(let refusal)) = failure, refusal.isDenialBySite { return .failed(failure) }
-        var sources = plan.fallbackSources(after: verdict, asNode: reply.requester == .node)
-        var isRefusedToEverybody = false
-        if verdict == .refused {
-            // Some registries refuse the names that they do not know, which is no sign of an incident.
-            if cached == nil {
-                if let answer = await substitute(for: resource, nil, from: sources, "\(failure)", &suspected)
-                {
-                    return answer
-                }
-                sources = []
-            }
-            isRefusedToEverybody = await resource.refusesEverybody(whileCached: cached?.reference)
-            if isRefusedToEverybody {
-                sources = plan.fallbackSources(after: .refusedToEverybody, asNode: reply.requester == .node)
-            }
+        let recovery = plan.recovery(after: verdict, asNode: reply.requester == .node)
+        if let answer = await substitute(
+            for: resource, cached, from: recovery.first, "\(failure)", &suspected)
+        {
+            return answer
+        }
+        var sources = recovery.sources
+        var isIncident = false
+        if let others = recovery.duringIncident,
+            await resource.refusesEverybody(whileCached: cached?.reference)
+        {
+            sources = others
+            isIncident = true
         }
         if let answer = await substitute(for: resource, cached, from: sources, "\(failure)", &suspected) {
             guard case .found(let content, var stale) = answer, case .upstream(let reason) = failure else {
                 return answer
             }
-            stale?.isUpstreamUnusable = reason.isNobodyThere || isRefusedToEverybody
+            stale?.isUpstreamUnusable = reason.isNobodyThere || isIncident
             return .found(content, stale: stale)
         }
         if let cached, verdict == .missing {
@@ -192,7 +188,7 @@ package final class NamePuller: Sendable {
     }
 
     func plan(_ resource: some NamedResource, _ cached: NamedContent?) -> NamePlan {
-        NamePlan(
+        var plan = NamePlan(
             cached: cached.map { cached in
                 var entry = NamePlan.Cached(
                     age: coordinator.age(of: cached.reference),
@@ -203,6 +199,9 @@ package final class NamePuller: Sendable {
                 entry.isPublic = cached.reference.access == .public
                 return entry
             })
+        plan.audience = resource.audience
+        plan.clientMayLogIn = resource.clientMayLogIn
+        return plan
     }
 
     // MARK: upstream requests

@@ -42,8 +42,13 @@ package protocol NamedResource: StatedName {
     /// Returns what an upstream failure implies about the resource.
     func verdict(of failure: FetchFailure) -> NamePlan.Verdict
 
-    /// Returns whether upstream, which has just refused a request, refuses all anonymous requests, although it has
-    /// served this resource or related ones to everybody.
+    var audience: NamePlan.Audience { get }
+
+    /// See `NamePlan.clientMayLogIn`.
+    var clientMayLogIn: Bool { get }
+
+    /// Returns whether upstream, which has just refused a request, evidently has an incident in which it refuses all
+    /// anonymous requests, although it has served this resource or related ones to everybody.
     func refusesEverybody(whileCached cached: Reference?) async -> Bool
 
     /// Called after fetched or revalidated content has been stored.
@@ -80,6 +85,8 @@ extension NamedResource {
     package func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
         false
     }
+    package var audience: NamePlan.Audience { .client }
+    package var clientMayLogIn: Bool { false }
     package func refusesEverybody(whileCached cached: Reference?) async -> Bool { false }
     package func inferredNotFound() async -> UpstreamErrorResponse? { nil }
     package func requester(after failure: FetchFailure, to requester: UpstreamIdentity) -> UpstreamIdentity? {

@@ -46,7 +46,10 @@ package struct AdmittedRequest: Sendable {
     package var needsCurrent: Bool { upstream.hosted == nil && request.needsCurrent }
 
     /// Returns the error for a failed fetch when no cached content can be served instead.
-    package func error(_ failure: FetchFailure) -> RegistryError {
+    /// - Parameter obstacle: set if the requested tag has moved, and the failure is that of its new target.
+    package func error(_ failure: FetchFailure, withholding obstacle: DeliveryObstacle? = nil)
+        -> RegistryError
+    {
         let kind: RegistryFailures.Wanted.Kind =
             switch asked.endpoint {
             case .manifest: .manifest
@@ -68,6 +71,16 @@ package struct AdmittedRequest: Sendable {
             case .upstream(.refused(let response)) = failure
         {
             error.detail[ForwardedRefusal.detailKey] = "\(response.status)"
+            // A child whose own login this node rejects keeps serving its cache.
+            if response.isRefusalOfAnonymous, admission.foreignCredential == nil,
+                admission.rejectionReason == nil
+            {
+                error.headers[NodeHeaders.cause] = NodeHeaders.refusedCause
+            }
+        }
+        if let obstacle {
+            if !error.message.contains(obstacle.notice) { error.message += "; \(obstacle.notice)" }
+            error.headers[NodeHeaders.cause] = obstacle.rawValue
         }
         return error
     }

@@ -11,7 +11,9 @@ enum ForwardedRefusal {
 extension FetchFailure {
     /// Whether a parent has refused the request by its own rules, or may have.
     package var isDenialOfParent: Bool {
-        guard case .upstream(.refused(let response)) = self, response.isOfParent else { return false }
+        guard case .upstream(.refused(let response)) = self, response.isOfParent,
+            !response.isRefusalOfAnonymous
+        else { return false }
         return RegistryErrorBody.decode(response.body)?.errors.first?.detail[ForwardedRefusal.detailKey]
             == nil
     }

@@ -45,7 +45,7 @@ package struct RegistryError: Error, Sendable, Equatable {
     package let code: Code
     package let kind: FailureKind
     /// One sentence for the client's user.
-    package let message: String
+    package var message: String
     /// The subject of the error: a digest, a tag or a repository.
     package var detail: [String: String] = [:]
     package var headers = Headers()

@@ -174,12 +174,15 @@ package final class RepositoryAccess: Sendable {
     }
 
     /// Returns the identity for a retry after the upstream refused `requester`: the client's own credentials
-    /// if anonymous access no longer works, otherwise nil.
+    /// if a request without a login was refused, otherwise nil.
     package func requester(
         after failure: FetchFailure, to requester: UpstreamIdentity, for admitted: AdmittedRequest
     ) -> UpstreamIdentity? {
         learn(failure, of: admitted.repository, as: requester)
-        guard requester == .anonymous, failure.needsAuthentication else { return nil }
+        guard failure.needsAuthentication, case .upstream(.refused(let refusal)) = failure,
+            requester == .anonymous
+                || requester == .node && !refusal.isOfParent && refusal.isRefusalOfAnonymous
+        else { return nil }
         return admitted.credential.map { .client($0) }
     }
 
