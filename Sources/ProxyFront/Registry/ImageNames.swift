@@ -18,7 +18,8 @@ struct ImageNames: StatedNameSharing {
 
     func substitute(for current: Reference, in coordinator: FetchCoordinator) async -> Reference? {
         guard let stated = StatedTag(current.name, in: coordinator) else { return nil }
-        return await PreviousTagTargets(manifestStore: stated.manifestStore, repository: stated.repository)
+        let availability = ImageAvailability(coordinator: coordinator, repository: stated.repository)
+        return await PreviousTagTargets(manifestStore: stated.manifestStore, availability: availability)
             .substitute(for: current, of: stated.tag)?.tag
     }
 }

@@ -8,18 +8,27 @@ import Support
 /// the upstream then becomes unreachable, the previous image can be served instead.
 struct PreviousTagTargets {
     let manifestStore: ManifestStore
-    let repository: Repository
+    let availability: ImageAvailability
 
     private var coordinator: FetchCoordinator { manifestStore.coordinator }
+    private var repository: Repository { availability.repository }
 
-    /// Records the upstream's new digest for a tag that pointed to `last`. Once the new image has been fully
-    /// cached, machines run it, so the previous image is never substituted again, even after eviction.
+    /// Records the upstream's new digest for a tag that pointed to `last`. Once the new image has been
+    /// whole, machines run it, so the previous image is never substituted again, even after eviction.
     func note(_ tag: Tag, from last: Reference, to digest: Digest) async {
         guard digest != last.digest else {
-            if await previous(tag) != nil, await isPullable(digest) { await forget(tag) }
+            if await previous(tag) != nil, await availability.platforms(of: digest).isWhole {
+                await forget(tag)
+            }
             return
         }
-        guard await isPullable(last.digest) else { return }
+        let platforms = await availability.platforms(of: last.digest)
+        guard !platforms.isEmpty else { return }
+        if !platforms.isWhole, let kept = await previous(tag),
+            platforms.isLesserRebuild(of: await availability.platforms(of: kept.digest))
+        {
+            return
+        }
         var previous = last
         previous.name = repository.previousName(of: tag)
         await manifestStore.set(previous)
@@ -43,12 +52,8 @@ struct PreviousTagTargets {
             // A removed image has no link. The client is known to have access to the visibility of `current`.
             let link = await manifestStore.manifest(repository.referenceName(of: previous.digest)),
             link.reference.access == .public || current.access == .private,
-            await !isPullable(current.digest), await isPullable(previous.digest)
+            await availability.prefers(previous.digest, to: availability.platforms(of: current.digest))
         else { return nil }
         return (previous, link)
-    }
-
-    private func isPullable(_ digest: Digest) async -> Bool {
-        await ImageAvailability(coordinator: coordinator, repository: repository).isPullable(digest)
     }
 }

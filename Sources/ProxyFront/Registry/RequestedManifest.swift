@@ -28,7 +28,7 @@ struct RequestedManifest: RegistryResource {
     private var repository: Repository { admitted.repository }
     private var tagsInUse: TagsInUse { manifests.coordinator.store.tagsInUse }
     var previous: PreviousTagTargets {
-        PreviousTagTargets(manifestStore: manifestStore, repository: repository)
+        PreviousTagTargets(manifestStore: manifestStore, availability: availability)
     }
 
     var name: ReferenceName { repository.referenceName(of: reference) }
@@ -280,17 +280,21 @@ struct RequestedManifest: RegistryResource {
         return tag.isOfDigest || manifests.coordinator.peers != nil
     }
 
-    /// Returns an earlier build to serve in place of `current`, if that cannot be pulled.
+    /// Returns an earlier build to serve in place of `current`, if the client cannot pull that.
     func image(of source: NamePlan.EarlierBuild, replacing current: Reference, of tag: Tag) async
         -> NamedContent?
     {
         switch source {
         case .previous: return await previous.substitute(for: current, of: tag)?.image
         case .ofNeighbor:
-            guard manifests.coordinator.peers != nil, await !availability.isPullable(current.digest) else {
-                return nil
-            }
-            return await manifests.coordinator.usableContent(of: self, otherThan: current.digest)
+            guard manifests.coordinator.peers != nil else { return nil }
+            let platforms = await availability.platforms(of: current.digest)
+            guard !availability.suffices(platforms),
+                let other = await manifests.coordinator.usableContent(of: self, otherThan: current.digest)
+            else { return nil }
+            // Gossip may not have announced the parts that the neighbor has just confirmed.
+            if platforms.isEmpty { return other }
+            return await availability.prefers(other.reference.digest, to: platforms) ? other : nil
         }
     }
 
@@ -310,7 +314,9 @@ struct RequestedManifest: RegistryResource {
     var statedLimit: Int64? { isMutable ? Manifest.limit : nil }
 
     private var availability: ImageAvailability {
-        ImageAvailability(coordinator: manifests.coordinator, repository: repository)
+        ImageAvailability(
+            coordinator: manifests.coordinator, repository: repository,
+            needsAttestations: !admitted.request.skipsAttestations)
     }
 
     func link(to digest: Digest) -> ReferenceName { repository.referenceName(of: digest) }
