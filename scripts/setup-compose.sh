@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Unpacks Docker Compose into .cache/compose, for the soak test of `edgenode rollout run`. Nothing is installed.
-# Debian 12's version cannot read OCI artifacts. Needs micromamba; without it, that test is skipped.
+# Unpacks Docker Compose into .cache/compose, for the tests of compose files and of `edgenode rollout run`. Nothing is installed.
+# Debian 12's version cannot read OCI artifacts. Needs micromamba; without it, those tests are skipped.
 # shellcheck source=common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 

@@ -149,6 +149,7 @@ build_toolchain
 
 "$root/scripts/setup-containers.sh" "$cache/bin/$builder/images"
 "$root/scripts/setup-conda-checkers.sh"
+"$root/scripts/setup-compose.sh"
 "$root/scripts/setup-glewlwyd.sh"
 "$root/scripts/setup-release-tools.sh"
 "$root/scripts/setup-demo.sh"
@@ -163,7 +164,6 @@ if is_root; then
     "$root/scripts/setup-builders.sh"
     fetch_debian "$cache/resolved" bookworm systemd-resolved libnss-resolve
     "$root/scripts/setup-systemd-root.sh" trixie
-    "$root/scripts/setup-compose.sh"
     "$root/scripts/setup-cloud-root.sh"
     [ "$(uname -m)" != x86_64 ] || "$root/packaging/arm64/setup.sh" sysroot
     "$root/packaging/ci-root.sh" >/dev/null

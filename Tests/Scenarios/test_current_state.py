@@ -1,7 +1,5 @@
 """A command that asks for the current state gets it, or fails (docs/fleet/reference/rollouts.md, "Resolving names")."""
 
-import json
-
 from harness import basic, wait_until
 from layer_updates import APP, below
 from rollouts import RolloutScenario, fleet
@@ -11,6 +9,7 @@ from token_registry import Certificate, TokenRegistry
 from upstreams import Image, Index, ModuleProxy, Server, error
 
 OUTDATED = "resolved from the cache and may be outdated"
+OFFLINE = "which works offline"
 OLD, NEW = Image("last week's build"), Image("today's build")
 
 
@@ -27,6 +26,15 @@ class CurrentScenario(RolloutScenario):
 
     def released(self):
         return [image.rpartition("@")[2] for image in fleet(self.hq)["rollouts"][0]["images"]]
+
+    def import_image(self, image):
+        hq = self.hq
+        (hq.folder / "layout/blobs/sha256").mkdir(parents=True)
+        hq.write("layout/oci-layout", '{"imageLayoutVersion": "1.0.0"}')
+        hq.write("layout/index.json", Index(image).manifest.decode())
+        for digest, blob in {**image.blobs, image.digest: image.manifest}.items():
+            (hq.folder / "layout/blobs" / digest.replace(":", "/")).write_bytes(blob)
+        hq.command("import", "--as", f"{APP}:v1", hq.folder / "layout")
 
     def credentials(self, node, password):
         return f'user = "edge"\npassword_file = "{node.write("password", password)}"\n'
@@ -72,7 +80,7 @@ class Refusals(CurrentScenario):
 
         self.source.hook = unavailable
         wait_until(lambda: any("/manifests/v1" in path for path in asked), "the node asks again")
-        self.release("--dry-run")
+        self.fails(OFFLINE, "--dry-run")
         self.assertIn("rollout_image_refused", problems(self.hq))
         self.source.hook = lambda request: None
         wait_until(lambda: "rollout_image_refused" not in problems(self.hq), "the problem ends")
@@ -124,20 +132,11 @@ class Refusals(CurrentScenario):
             self.restart(self.hq)
             # The later attempts meet an open circuit breaker.
             for _ in range(6):
-                if status == 407:
-                    self.fails("upstream.proxy_user")
-                else:
-                    self.assertIn(OUTDATED, self.release().stderr)
-                    self.fails("omit --strict", "--strict")
+                self.fails("upstream.proxy_user" if status == 407 else OFFLINE)
 
     def test_an_import_stands_in_for_a_name_that_the_registry_lacks(self):
         hq = self.office()
-        (hq.folder / "layout/blobs/sha256").mkdir(parents=True)
-        hq.write("layout/oci-layout", '{"imageLayoutVersion": "1.0.0"}')
-        hq.write("layout/index.json", Index(OLD).manifest.decode())
-        for digest, blob in {**OLD.blobs, OLD.digest: OLD.manifest}.items():
-            (hq.folder / "layout/blobs" / digest.replace(":", "/")).write_bytes(blob)
-        hq.command("import", "--as", f"{APP}:v1", hq.folder / "layout")
+        self.import_image(OLD)
         self.assertNotIn(OUTDATED, self.release("--strict").stderr)
         self.source.hook = lambda request: error(401, "UNAUTHORIZED")
         self.assertRegex(self.release().stderr, f"{OUTDATED}.*using an import.*401")
@@ -149,19 +148,26 @@ class Refusals(CurrentScenario):
 
 
 class Outages(CurrentScenario):
-    def test_only_strict_fails_and_digests_and_hosted_images_need_no_registry(self):
+    def test_a_cached_tag_fails_and_digests_and_hosted_images_need_no_registry(self):
         hq = self.office(OLD, more='[[registry.hosted]]\nname = "site"\npush = ["anyone"]\n')
         self.expect(hq.push("site/till", "1", NEW), 201)
         self.release(source=f"{APP}:v*")
         self.source.down = True
-        self.assertRegex(self.release().stderr, f"{APP}:v1 was {OUTDATED}: .*cannot be reached")
-        self.assertIn(f"the list of tags of {APP} was {OUTDATED}", self.release(source=f"{APP}:v*").stderr)
-        self.fails(f"omit --strict.*name it {APP}:v1@{OLD.digest}", "--strict")
-        self.fails("omit --strict", "--strict", source=f"{APP}:v*")
+        self.fails(f"cannot be reached.*{OFFLINE}.*name it {APP}:v1@{OLD.digest}")
+        self.fails(OFFLINE, source=f"{APP}:v*")
         self.assertEqual(hq.command("warm", f"{APP}:v1").returncode, 0)
         self.assertIn("omit --strict", hq.command("warm", "--strict", f"{APP}:v1", check=False).stderr)
         for source in f"{APP}:v1@{OLD.digest}", "site/till:1", "site/till:*":
             self.assertNotIn(OUTDATED, self.release("--strict", source=source).stderr)
+
+    def test_an_import_needs_no_registry(self):
+        self.office()
+        self.import_image(OLD)
+        self.source.down = True
+        for source in f"{APP}:v1", f"{APP}:v*":
+            self.assertRegex(self.release(source=source).stderr, f"{OUTDATED}: using an import")
+            self.assertEqual(self.released(), [OLD.digest])
+            self.fails(OFFLINE, "--strict", source=source)
 
     def test_a_pinned_tag_is_named(self):
         self.office(OLD).command("warm", "--pin", f"{APP}:v1")
@@ -182,11 +188,10 @@ class Parents(CurrentScenario):
         self.assertEqual(self.released(), [NEW.digest, OLD.digest])
 
         self.source.hook = lambda request: error(503, "UNAVAILABLE")
-        self.assertIn(OUTDATED, self.release().stderr)
-        self.fails("omit --strict", "--strict")
+        self.fails(OFFLINE)
         self.source.hook = lambda request: error(401, "UNAUTHORIZED")
         # The parent may pause its requests after the errors.
-        wait_until(lambda: self.release(check=False).returncode == 1, "the refusal arrives")
+        wait_until(lambda: OFFLINE not in self.release(check=False).stderr, "the refusal arrives")
         self.fails("credentials|private")
 
     def test_a_parent_by_url(self):
@@ -210,8 +215,7 @@ class Modules(CurrentScenario):
             proxy.hook = lambda request, status=status: (status, {"Content-Type": "text/plain"}, b"not for you")
             self.fails(pattern, source=latest)
         proxy.down = True
-        self.assertIn(f"{latest} was {OUTDATED}", json.loads(self.release("--json", source=latest).stdout)["notes"][-1])
-        self.fails("omit --strict", "--strict", source=latest)
+        self.fails(f"name a version, {OFFLINE}", source=latest)
         self.assertNotIn(OUTDATED, self.release("--strict", source="lib.test/a@v1.0.0").stderr)
 
 
@@ -219,7 +223,7 @@ class Refreshes(CurrentScenario):
     def test_a_refresh_that_cannot_ask_is_a_problem_until_it_can(self):
         self.office(OLD)
         self.release("--refresh", "1s")
-        for response, cause in (error(401, "UNAUTHORIZED"), "requires credentials"), (error(503, "UNAVAILABLE"), OUTDATED):
+        for response, cause in (error(401, "UNAUTHORIZED"), "requires credentials"), (error(503, "UNAVAILABLE"), "503"):
             self.source.hook = lambda request, response=response: response
             self.assertIn(cause, wait_until(lambda: problems(self.hq).get("rollout_refresh_failed"), "the refresh is a problem")["text"])
             image = Image(cause)

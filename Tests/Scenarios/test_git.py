@@ -120,8 +120,9 @@ class Git(Scenario):
         self.assertEqual(refused.returncode, 1)
         self.assertIn("correct this node's credentials", refused.stderr)
         self.server.hook = lambda request: (503, {}, b"")
-        self.assertIn("omit --strict", release("--strict").stderr)
-        self.assertIn("may be outdated", release().stderr)
+        unreachable = release()
+        self.assertEqual(unreachable.returncode, 1)
+        self.assertIn("name a version, which works offline", unreachable.stderr)
 
     def test_git_uses_the_proxy(self):
         seen, port = [], self.server.listener.server_port

@@ -1,4 +1,4 @@
-"""Sources whose meaning kustomize, helm or compose decides, quadlets, toolchains and --strict."""
+"""Sources whose meaning kustomize or helm decides, compose projects, quadlets, toolchains and --strict."""
 
 import json
 import os
@@ -10,7 +10,7 @@ from requirements import needs_root, needs_tools
 from rollouts import RolloutScenario, fleet
 from upstreams import Image, ModuleProxy, Server, module_zip
 
-TOOLS = {"kubectl": "kubernetes/conda/bin/kubectl", "helm": "kubernetes/conda/bin/helm", "docker-compose": "compose/bin/docker-compose"}
+TOOLS = {"kubectl": "kubernetes/conda/bin/kubectl", "helm": "kubernetes/conda/bin/helm"}
 
 RELEASE = """\
 apiVersion: helm.toolkit.fluxcd.io/v2
@@ -104,15 +104,10 @@ class SourceTools(RolloutScenario):
         self.write({"argo.yaml": f"apiVersion: argoproj.io/v1alpha1\nkind: Application\nmetadata: {{name: db}}\nspec: {{source: {source}}}\n"})
         self.assertEqual(self.tags("argo.yaml"), ["v4"])
 
-    @needs_tools(TOOLS["docker-compose"])
     def test_compose_projects(self) -> None:
         self.start({"a/compose.yaml": f"services:\n  a: {{image: '{APP}:v1'}}\n", "a/compose.override.yaml": f"services:\n  a: {{image: '{APP}:v2'}}\n"})
         self.write({"b/compose.yaml": f"include: [../a/compose.yaml]\nservices:\n  b: {{image: '{APP}:v3', profiles: [rare]}}\n"})
         self.assertEqual(self.tags("a"), ["v1", "v2"])
-        self.assertEqual(self.attempt("a/compose.yaml").returncode, 0)
-        self.refused("a/compose.yaml", "compose.override.yaml: skipped rendering it", "--strict")
-        self.refused("b", r"docker compose is not installed.*docker compose -f .* config \|")
-        self.install("docker-compose")
         self.assertEqual(self.tags("b"), ["v1", "v3"])
         self.assertEqual(self.tags("a/compose.yaml"), ["v1", "v2"])
 
@@ -154,6 +149,6 @@ class SourceTools(RolloutScenario):
         }
         proxy.hook = lambda request: version in request.path and (200, {}, files[request.path.rpartition(".")[2]]) or None
         self.start({"go.mod": "module till.test\ngo 1.27.1\nrequire lib.test/a v1.0.0\n"}, more=f'[go]\nupstreams = "{proxy.url}"\n')
-        self.refused("go.mod", "skipped the Go toolchain go1.27.1.*--toolchain linux/amd64", "--strict")
+        self.refused("go.mod", "left out the Go toolchain go1.27.1.*--toolchain linux/amd64", "--strict")
         self.assertNotIn("toolchain", self.attempt("go.mod", "--strict", "--toolchain", "none").stdout)
         self.assertIn(version, self.attempt("go.mod", "--strict", "--toolchain", "linux/arm64").stdout)

@@ -4,7 +4,7 @@ import re
 
 from harness import wait_until
 from layer_updates import APP
-from rollouts import RolloutScenario, fleet
+from rollouts import RolloutScenario
 from upstreams import Image
 
 # Each line that ends with `# warns` or `# absent` must be reported, and no other. The latter needs a lookup.
@@ -86,10 +86,11 @@ class SourceWarnings(RolloutScenario):
             self.assertNotIn("hunter2", text)
             return sorted(re.findall(r"k8s/(\S+): skipped", text))
 
-        self.assertEqual(reported("\n".join(self.create(source=top)["notes"])), expected)
-        taken = sorted(image.split("@")[0] for image in fleet(hq)["rollouts"][0]["images"])
-        self.assertEqual(taken, [f"{APP}:v{number}" for number in range(1, 9)])
+        refused = hq.command("rollout", "create", "till", "--to", "*", "--from", top, "--strict", check=False)
+        self.assertEqual((refused.returncode, reported(refused.stderr)), (65, expected))
         self.assertEqual(reported(hq.command("warm", top).stderr), expected)
+        taken = sorted(set(re.findall(rf"{APP}:\S+", hq.command("ls").stdout)))
+        self.assertEqual(taken, [f"{APP}:v{number}" for number in range(1, 9)])
         self.assertEqual(reported(hq.command("export", top, "--output", hq.folder / "bundle.tar").stderr), expected)
         hq.configure(f'{self.upstream(self.source)}[keep]\nimages = ["{top}"]\n')
         self.assertEqual(reported(hq.command("config", "check").stderr), marked("# warns"))

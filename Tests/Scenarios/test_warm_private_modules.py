@@ -19,7 +19,7 @@ class PrivateModules(Scenario):
         self.cache.environment["GOPRIVATE"] = "*.corp.example"
         self.assertEqual(self.cache.command("warm", self.go_mod).stderr.count(NOTE), 1)
         self.assertEqual(self.asked, {PUBLIC})
-        self.assertIn("everything except 1 skipped module can be pulled offline", self.cache.command("warm", "--check", self.go_mod).stdout)
+        self.assertIn("; not checked: 1 GOPRIVATE module", self.cache.command("warm", "--check", self.go_mod).stdout)
 
     def test_the_settings_file_of_go_counts_and_gonoproxy_overrides_goprivate(self):
         self.start()

@@ -5,8 +5,7 @@ import Testing
 
 @Suite struct InferredImageTests {
     private func file(_ text: String) throws -> WorkloadFile {
-        try WorkloadFile(
-            text, kind: try #require(WorkloadFile.kind(of: text)), named: "file", variables: ["R": "corp"])
+        try WorkloadFile(text, variables: ["R": "corp"])
     }
 
     @Test(arguments: [
@@ -46,14 +45,14 @@ import Testing
     func warnsAboutIncompleteNames(field: String, subject: String) throws {
         let file = try file("kind: Thing\n\(field)\n")
         #expect(file.images.isEmpty)
-        #expect(file.warnings.map { $0.hasPrefix("file:2: skipped \(subject)") } == [true])
+        #expect(file.warnings.map { $0.text.hasPrefix("file:2: skipped \(subject)") } == [true])
     }
 
     @Test func expandsVariablesBeforeJudgingABuiltImage() throws {
         let file = try file(
             "services:\n  a: {build: ., image: '${U:-corp/a}:2'}\n  b: {build: ., image: '${R}:2'}\n")
         #expect(file.images.map(\.name) == ["corp/a:2"])
-        #expect(file.warnings == ["file:3: skipped corp:2, which compose builds"])
+        #expect(file.warnings == [SourceWarning(.local, "file:3: skipped corp:2, which compose builds")])
     }
 
     @Test func readsConsecutiveJSONDocuments() throws {

@@ -6,8 +6,7 @@ import Testing
 
 @Suite struct WorkloadFileTests {
     private func images(_ text: String, variables: [String: String] = [:]) throws -> [String] {
-        let kind = try #require(WorkloadFile.kind(of: text))
-        return try WorkloadFile(text, kind: kind, named: "file", variables: variables).images.map {
+        try WorkloadFile(text, variables: variables).images.map {
             "\($0.line) \($0.name)"
         }
     }
@@ -46,19 +45,17 @@ import Testing
               variable: {image: a/variable, platform: "${PLATFORM:-arm64}"}
               inherits: {image: a/inherits, extends: named}
               overrides: {extends: {service: plain}, platform: linux/s390x}
-              cycle: {image: a/cycle, extends: cycle}
               unset: {image: a/unset, platform: $PLATFORM}
               typo: {image: a/typo, platform: linux-amd64}
             """
-        let file = try WorkloadFile(text, kind: .yaml, named: "file")
+        let file = try WorkloadFile(text)
         let named = file.images.compactMap { image in image.platform.map { "\(image.name) \($0)" } }
         #expect(
             named == [
-                "a/named linux/386", "a/merged linux/arm/v7", "a/variable linux/arm64",
+                "a/plain linux/s390x", "a/named linux/386", "a/merged linux/arm/v7", "a/variable linux/arm64",
                 "a/inherits linux/386",
-                "a/plain linux/s390x",
             ])
-        #expect(file.warnings.map { $0.prefix(7) } == ["file:10", "file:11"])
+        #expect(file.warnings.map { $0.text.prefix(7) } == ["file:9:", "file:10"])
     }
 
     @Test func findsImagesInComposeServices() throws {
@@ -73,10 +70,6 @@ import Testing
             """
         #expect(try images(text, variables: ["TAG": "5"]) == ["2 site/till:5", "6 site/web:5"])
         #expect(try failure(text).hasPrefix("file:2: ${REGISTRY:-site}/till:$TAG needs TAG"))
-        #expect(
-            Variables.parse(environmentFile: "# a\nexport A=\"1 2\"\r\nB=${A} # c\n") == [
-                "A": "1 2", "B": "1 2",
-            ])
     }
 
     @Test func dockerfileStagesAndArguments() throws {
@@ -167,8 +160,14 @@ import Testing
 
     @Test func whatIsNotFollowedIsReported() throws {
         #expect(try failure("images:\n- {name: a, newTag: '4'}\n").hasPrefix("file:2: kustomize"))
-        #expect(try failure("include: [b.yaml]\nservices: {}\n").hasPrefix("file:1: include"))
-        #expect(try failure("services:\n  a: {extends: {file: b.yaml}}\n").hasPrefix("file:2: extends"))
+        #expect(try failure("include: [b.yaml]\n").hasPrefix("/nonexistent/b.yaml: cannot be read"))
+        #expect(try failure("include: ['oci://a.test/b']\n").hasPrefix("file:1: a remote file"))
+        #expect(try failure("include: [file]\n").hasPrefix("file:1: the files include each other"))
+        #expect(try failure("services:\n  a: {extends: b}\n").hasPrefix("file:2: cannot extend"))
+        #expect(try failure("services:\n  a: {extends: a}\n").hasPrefix("file:2: services extend each other"))
+        #expect(
+            try failure("services:\n  a: {image: a}\n  a: {image: b}\n").hasPrefix(
+                "file:3: a is defined twice"))
     }
 
     @Test func aliasesCannotMultiplyTheWork() throws {

@@ -1690,7 +1690,7 @@ components:
     Strict:
       name: strict
       in: query
-      description: If true, the request fails with 422 instead of using the cached tags of an unreachable registry.
+      description: If true, the request fails with 422 instead of using an imported tag whose registry refuses it or is unreachable.
       schema: {type: boolean}
     Digest:
       name: Edgenode-Digest

@@ -2,6 +2,7 @@ import GoModule
 import OCI
 import Routing
 import Support
+import Workloads
 
 /// Translates the names that users write into patterns over reference names.
 package struct PinPattern: Sendable {
@@ -119,7 +120,8 @@ package struct PinPattern: Sendable {
     /// Checks that container clients resolve a name from a manifest as this node does.
     /// - Parameter isStrict: whether a mismatch is an error if there is a name to use instead.
     /// - Returns: a warning if they do not.
-    package func checkClientName(of line: SelectorFile.Line, isStrict: Bool) throws(CommandFailure) -> String?
+    package func checkClientName(of line: SelectorFile.Line, isStrict: Bool) throws(CommandFailure)
+        -> SourceWarning?
     {
         guard line.isForClients, case .image(let text) = subject(line.name), let registry = text.firstSegment,
             directory.shortNames.contains(registry)
@@ -128,12 +130,14 @@ package struct PinPattern: Sendable {
             "clients read \(text) as the Docker Hub image docker.io/\(text), not as an image of the registry \"\(registry)\""
         let location = line.location.map { "\($0): " } ?? ""
         guard let name = clientName(for: text) else {
-            return
+            return SourceWarning(
+                .remark,
                 "\(location)\(problem); set registry.hosts = [\"HOST:PORT\"] on the node that has this registry, and write HOST:PORT/\(text)"
+            )
         }
         // A chart may put a registry before an inferred name.
         if isStrict, !line.isInferred { throw CommandFailure(.badData, "\(problem); write \(name)") }
-        return "\(location)\(problem); write \(name)"
+        return SourceWarning(.remark, "\(location)\(problem); write \(name)")
     }
 
     /// Returns the name that clients need for an image whose registry has a short name, if there is one.

@@ -2,7 +2,7 @@ import FoundationEssentials
 import Glibc
 import Support
 
-/// A command of kustomize, helm or compose that prints the YAML that some files stand for.
+/// A command of kustomize or helm that prints the YAML that some files stand for.
 struct RenderCommand {
     /// Why there is no output.
     struct Failure: Error {
@@ -13,7 +13,6 @@ struct RenderCommand {
 
     static let kustomize = [["kubectl", "kustomize"], ["kustomize", "build"]]
     static let helm = [["helm", "template"]]
-    static let compose = [["docker", "compose"], ["docker-compose"]]
 
     private static let timeout = Duration.seconds(120)
     private static let outputLimit = 64 << 20
@@ -44,7 +43,7 @@ struct RenderCommand {
         guard !actsForAnotherUser else {
             throw Failure(reason: "root does not run \(programs[0][0]) under sudo or on another user's files")
         }
-        for words in programs where words.last != "compose" || Self.succeeds(words + ["version"]) {
+        for words in programs {
             let allArguments = Array(words.dropFirst()) + options + arguments
             let invocation = ChildProcess.Invocation(
                 program: words[0], arguments: allArguments, time: Self.timeout, hasNoTerminal: true)
@@ -60,17 +59,7 @@ struct RenderCommand {
             }
             return String(decoding: result.output, as: UTF8.self)
         }
-        throw Failure(
-            reason:
-                "\(programs[0].prefix(programs == Self.compose ? 2 : 1).joined(separator: " ")) is not installed"
-        )
-    }
-
-    /// Compose is a plugin that docker may lack.
-    private static func succeeds(_ words: [String]) -> Bool {
-        let result = try? ChildProcess.run(
-            words[0], Array(words.dropFirst()), input: [], limit: 1 << 20, within: .seconds(20))
-        return result?.status == 0
+        throw Failure(reason: "\(programs[0][0]) is not installed")
     }
 
     /// These tools read further files, fetch URLs and start plugins, all as the files and the user's configuration

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Glibc
 import GoModule
 import OCI
@@ -37,8 +38,9 @@ package enum SelectorFile {
         }
 
         /// Returns the warning for an inferred image that cannot be used.
-        package func skipped(_ reason: String) -> String {
-            "\(location.map { "\($0): " } ?? "")skipped \(name.removing(prefix: "oci:") ?? name): \(reason)"
+        package func skipped(_ reason: String) -> SourceWarning {
+            let image = name.removing(prefix: "oci:") ?? name
+            return SourceWarning(.skipped, "\(location.map { "\($0): " } ?? "")skipped \(image): \(reason)")
         }
 
         /// Prefixes a failure that concerns this name with the name's location.
@@ -48,11 +50,12 @@ package enum SelectorFile {
     }
 
     /// Returns nil if the argument is itself the name of a module or an image.
-    /// - Throws: `CommandFailure` naming the file and the line that cannot be parsed.
+    /// - Throws: `CommandFailure` naming the file and the line that cannot be parsed. The failures of manifests and
+    ///   the like are thrown by the reader's `finish`.
     package init?(_ argument: String, reader: inout WorkloadReader) throws(CommandFailure) {
-        let program = Self.program(in: argument)
+        let program = try Self.program(in: argument)
         if let program, let location = Self.firstWorkload(below: argument) {
-            reader.warnings.append(
+            reader.warn(
                 "\(location): skipped all images below \(argument), which stands for \(program); "
                     + "name that file and the manifests as separate sources")
         }
@@ -63,7 +66,7 @@ package enum SelectorFile {
         }
         guard Self.isFile(argument) else { return nil }
         let name = argument == "-" ? "standard input" : argument
-        let text = Self.isDirectory(argument) ? nil : try Self.text(of: argument)
+        let text = Self.isDirectory(argument) ? nil : try UserFile.text(of: argument)
         let kind = text.flatMap { text in
             // A list of names may be saved as .yaml or .image.
             let named = WorkloadFile.kind(named: argument)
@@ -74,6 +77,7 @@ package enum SelectorFile {
         }
         guard let text, kind == nil else {
             let chartCount = reader.chartCount
+            let failureCount = reader.failures.count
             let lines =
                 if let kind { try reader.images(of: argument, kind) } else {
                     try reader.images(below: argument)
@@ -82,8 +86,9 @@ package enum SelectorFile {
                 text == nil
                 ? "has no go.mod, and no Kubernetes manifest, compose file, quadlet or Dockerfile that names an image"
                 : "names no image of a container or a compose service"
-            let message = (reader.warnings + ["\(name) \(problem)"]).joined(separator: "\n")
-            guard !lines.isEmpty || reader.chartCount > chartCount else {
+            let message = (reader.warnings.map(\.text) + ["\(name) \(problem)"]).joined(separator: "\n")
+            guard !lines.isEmpty || reader.chartCount > chartCount || reader.failures.count > failureCount
+            else {
                 throw CommandFailure(text == nil ? .noInput : .badData, message)
             }
             self = .list(lines)
@@ -91,7 +96,13 @@ package enum SelectorFile {
         }
         switch Self.form(of: text, named: argument.lowercased()) {
         case .sums: self = .sums(try Self.sums(text, name))
-        case .list: self = .list(Self.lines(text, name))
+        case .list:
+            let lines = Self.lines(text, name)
+            // A command's input is empty if the program that should write it has failed.
+            guard !lines.isEmpty || !reader.isForCommand else {
+                throw CommandFailure(.badData, "\(name) names no image or module")
+            }
+            self = .list(lines)
         case .go:
             let file = try Self.module(text, name)
             guard file.module == nil else {
@@ -104,42 +115,48 @@ package enum SelectorFile {
             }
             let modules = try file.folders.map { folder throws(CommandFailure) in
                 let path = Self.path(folder + "/go.mod", beside: argument)
-                return try Self.module(try Self.text(of: path), path, workspace: file)
+                return try Self.module(try UserFile.text(of: path), path, workspace: file)
             }
             self = .workspace(file, modules)
         }
     }
 
-    /// Returns where a directory first names an image, or has a manifest that cannot be read as it is.
+    /// Returns where a directory first names an image, or has something that cannot be read as it is.
     private static func firstWorkload(below directory: String) -> String? {
-        for file in (try? SourceFiles(below: directory))?.files ?? [] {
-            guard let kind = WorkloadReader.kind(of: file), let text = file.text else { continue }
-            guard let workload = try? WorkloadFile(text, kind: kind, named: file.path) else {
-                return file.path
+        do throws(CommandFailure) {
+            for file in try SourceFiles(below: directory).files {
+                guard let kind = try WorkloadReader.kind(of: file) else { continue }
+                let workload = WorkloadFile(
+                    try file.textUnlessBinary(), kind: kind, named: file.path, at: file.path,
+                    environment: ProcessInfo.processInfo.environment)
+                if !workload.failures.isEmpty { return file.path }
+                if let image = workload.images.first { return "\(image.file ?? file.path):\(image.line)" }
             }
-            if let image = workload.images.first { return "\(file.path):\(image.line)" }
-        }
+        } catch { return error.message }
         return nil
     }
 
     /// Returns the go.work or go.mod of a directory, or nil if `argument` is not the path of a directory that has
     /// one.
-    private static func program(in argument: String) -> String? {
+    private static func program(in argument: String) throws(CommandFailure) -> String? {
         guard isPath(argument) || argument.hasSuffix("/") else { return nil }
         let folder = argument.hasSuffix("/") ? argument : argument + "/"
-        return ["go.work", "go.mod"].map { folder + $0 }.first { access($0, F_OK) == 0 }
+        return try SourceFiles.firstPresent(of: ["go.work", "go.mod"].map { SourceFiles.File(folder + $0) })?
+            .path
     }
 
     /// Returns the existing go.sum files that belong to a go.mod, a go.work or a directory that has one.
     package static func sums(beside argument: String) throws(CommandFailure) -> [GoSum] {
         guard argument != "-" else { return [] }
-        let file = program(in: argument) ?? argument
+        let file = try program(in: argument) ?? argument
         var paths = [path("go.sum", beside: file)]
         if file.hasSuffix(".work") {
-            let folders = try module(try text(of: file), file).folders
+            let folders = try module(try UserFile.text(of: file), file).folders
             paths = [file + ".sum"] + folders.map { path($0 + "/go.sum", beside: file) }
         }
-        return try paths.filter { access($0, F_OK) == 0 }.map(sums(in:))
+        var found: [GoSum] = []
+        for path in paths where try UserFile.exists(path) { found.append(try sums(in: path)) }
+        return found
     }
 
     /// Resolves a path relative to the directory of a file.
@@ -158,15 +175,7 @@ package enum SelectorFile {
 
     /// Parses a file as a go.sum, regardless of its name.
     package static func sums(in path: String) throws(CommandFailure) -> GoSum {
-        try sums(try text(of: path), path)
-    }
-
-    package static func text(of path: String) throws(CommandFailure) -> String {
-        do throws(TextFileError) {
-            let text = try TextFile(path).text
-            // Text copied from a web page may contain no-break spaces, which no name does.
-            return text.utf8.contains(0xa0) ? text.replacing("\u{a0}", with: " ") : text
-        } catch { throw CommandFailure(error) }
+        try sums(try UserFile.text(of: path), path)
     }
 
     private static func sums(_ text: String, _ name: String) throws(CommandFailure) -> GoSum {
@@ -182,9 +191,7 @@ package enum SelectorFile {
     }
 
     /// Returns whether an argument refers to an existing file or directory.
-    package static func exists(_ argument: String) -> Bool {
-        isFile(program(in: argument) ?? argument) && access(argument, F_OK) == 0
-    }
+    static func exists(_ argument: String) -> Bool { isFile(argument) && access(argument, F_OK) == 0 }
 
     /// Returns whether an argument is a file: a path, a name that ends like one of the go command's files, or
     /// an existing file. A single word without a dot is always an image.
@@ -196,13 +203,20 @@ package enum SelectorFile {
         if argument.hasSuffix("/"), isDirectory(argument) { return true }
         if let kind = WorkloadFile.kind(named: argument), kind != .quadlet, !argument.contains(":"),
             argument != name || name.contains("."),
-            !argument.contains("/") || access(argument, F_OK) == 0
+            !argument.contains("/") || presumedType(of: argument) != nil
         {
             return true
         }
-        var status = stat()
-        return name.contains { $0 == "." || $0 == "/" } && stat(argument, &status) == 0
-            && status.st_mode & S_IFMT == S_IFREG
+        return name.contains { $0 == "." || $0 == "/" } && presumedType(of: argument) == S_IFREG
+    }
+
+    /// A relative path into a directory that cannot be searched is taken for a file, so that reading it fails.
+    private static func presumedType(of argument: String) -> mode_t? {
+        do { return try UserFile.type(of: argument) } catch {
+            // If the current directory is the obstacle, the argument may well be a name.
+            var status = stat()
+            return lstat(String(argument.prefix { $0 != "/" }), &status) == 0 ? S_IFREG : nil
+        }
     }
 
     private enum Form { case sums, go, list }

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import Support
+import Workloads
 
 /// The files of one source: a single file, or those in a directory and below it.
 struct SourceFiles {
@@ -20,8 +21,22 @@ struct SourceFiles {
 
         func sibling(_ path: String) -> File { File(SelectorFile.path(path, beside: self.path)) }
 
-        var exists: Bool { access(path, F_OK) == 0 }
-        var text: String? { try? SelectorFile.text(of: path) }
+        func exists() throws(CommandFailure) -> Bool { try UserFile.exists(path) }
+
+        func textIfPresent() throws(CommandFailure) -> String? {
+            try exists() ? try UserFile.text(of: path) : nil
+        }
+
+        /// Returns an empty text for a file that is not text.
+        func textUnlessBinary() throws(CommandFailure) -> String {
+            let bytes = try UserFile.bytes(of: path)
+            return (try? TextDecoding.decode(bytes)) ?? ""
+        }
+
+        /// Returns the files in this directory and below it, or none if there is no such directory.
+        func filesBelow() throws(CommandFailure) -> [File] {
+            try UserFile.type(of: path) == S_IFDIR ? try SourceFiles(below: path).files : []
+        }
 
         /// Returns whether one of the real paths is that of this file or of a directory above it.
         func isCovered(by paths: Set<String>) -> Bool {
@@ -57,15 +72,19 @@ struct SourceFiles {
             }
             for name in names.sorted() where !name.hasPrefix(".") {
                 let file = File(folder + name)
-                if SelectorFile.isDirectory(file.path) {
-                    waiting.append(file.path + "/")
-                } else if file.exists {
-                    files.append(file)
-                } else {
-                    brokenLinks.append(file.path)
+                switch try UserFile.type(of: file.path) {
+                case S_IFDIR: waiting.append(file.path + "/")
+                case nil: brokenLinks.append(file.path)
+                default: files.append(file)
                 }
             }
         }
+    }
+
+    /// Returns the first of the files that exists.
+    static func firstPresent(of files: [File]) throws(CommandFailure) -> File? {
+        for file in files where try file.exists() { return file }
+        return nil
     }
 
     /// Returns the path itself if it does not exist.

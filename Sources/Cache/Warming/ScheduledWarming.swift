@@ -6,6 +6,7 @@ import Prefetch
 import Selectors
 import StatusReport
 import Support
+import Workloads
 
 /// Warms lists, one at a time, when `WarmPlan` says that they are due.
 package final class ScheduledWarming: Sendable {
@@ -118,7 +119,7 @@ package final class ScheduledWarming: Sendable {
         let (configuration, parser, content, store) = environment.value
         var request = try list.request(parser)
         try await request.resolveInferredImages(with: content, parser)
-        for warning in request.warnings { logger.warning("warming \(list.name): \(warning)") }
+        for warning in request.warnings { logger.warning("warming \(list.name): \(warning.text)") }
         try await request.selectTags(from: content, parser) { logger.info("warming \(list.name): \($0)") }
         var run = PrefetchRun(self.environment.value.content) { event in
             if case .progress(let progress) = event {

@@ -8,15 +8,24 @@ import Workloads
 /// The content to warm, built from command-line arguments or from the configuration.
 package struct WarmRequest: Sendable {
     package var modules: WarmList
-    /// The go.mod and go.work files, which may require a toolchain.
-    private var programs: [GoModFile] = []
     package var images: ImageList
     /// The pin patterns of the named images.
     package private(set) var pins: [ImageReference: String] = [:]
     /// The images and tag selectors as they were written.
     package private(set) var imageNames: [SelectorFile.Line] = []
-    /// The places in the sources that may name an image and were skipped, or that clients read differently.
-    package private(set) var warnings: [String] = []
+    /// Why some sources, or parts of them, could not be read. The request has the content of the others.
+    private(set) var failures: [CommandFailure] = []
+    private var allWarnings: [SourceWarning] = []
+
+    /// An image that one source skips is not left out if another names it.
+    package var warnings: [SourceWarning] {
+        let named = Set(imageNames.flatMap { [$0.name, Self.repository(of: $0.name)] })
+        // Overlays and values files repeat the warnings of what they share.
+        var seen: Set<String> = []
+        return allWarnings.filter { seen.insert($0.text).inserted }.map { warning in
+            warning.image.map(named.contains) == true ? SourceWarning(.remark, warning.text) : warning
+        }
+    }
 
     /// The platforms that compose files name, by each of `imageNames`.
     package var namedPlatforms: [String: [Platform]] {
@@ -37,34 +46,52 @@ package struct WarmRequest: Sendable {
         _ subjects: [String], _ parser: PinPattern, platforms: [Platform] = [], isConfigured: Bool = false,
         omits: @escaping @Sendable (ModulePath) -> Bool = { _ in false }
     ) throws(CommandFailure) {
+        self.init(
+            readableOf: subjects, parser, platforms: platforms, isConfigured: isConfigured, omits: omits)
+        if let failure = failures.first { throw failure }
+    }
+
+    /// Like `init(_:_:)`, but continues after a failure.
+    init(
+        readableOf subjects: [String], _ parser: PinPattern, platforms: [Platform] = [], isConfigured: Bool,
+        omits: @escaping @Sendable (ModulePath) -> Bool = { _ in false }
+    ) {
         modules = WarmList(omits: omits)
         images = ImageList(platforms)
         self.isConfigured = isConfigured
-        var reader = WorkloadReader(runsTools: !isConfigured)
+        var reader = WorkloadReader(isForCommand: !isConfigured)
         for subject in subjects {
-            switch try SelectorFile(subject, reader: &reader) {
-            case nil: try add(SelectorFile.Line(name: subject, location: nil), parser)
-            case .sums(let sums): modules.add(sums)
-            case .module(let file):
-                modules.add(file, sums: try SelectorFile.sums(beside: subject))
-                programs.append(file)
-            case .workspace(let file, let modules):
-                self.modules.add(modules, of: file, sums: try SelectorFile.sums(beside: subject))
-                programs += [file] + modules
-            case .list(let lines):
-                let countBefore = imageNames.count + inferred.count
-                try add(lines, parser)
-                let isOnlyInferred = !lines.isEmpty && lines.allSatisfy(\.isInferred)
-                if isOnlyInferred, imageNames.count + inferred.count == countBefore {
-                    let messages = reader.warnings + warnings + ["\(subject) names no usable image"]
-                    throw CommandFailure(.badData, messages.joined(separator: "\n"))
-                }
+            do { try add(source: subject, parser, reader: &reader) } catch { failures.append(error) }
+        }
+        do { try add(try reader.finish(), parser) } catch { failures.append(error) }
+        allWarnings = reader.warnings + allWarnings
+    }
+
+    private mutating func add(source subject: String, _ parser: PinPattern, reader: inout WorkloadReader)
+        throws(CommandFailure)
+    {
+        switch try SelectorFile(subject, reader: &reader) {
+        case nil: try add(SelectorFile.Line(name: subject, location: nil), parser)
+        case .sums(let sums): modules.add(sums)
+        case .module(let file): modules.add(file, sums: try SelectorFile.sums(beside: subject))
+        case .workspace(let file, let members):
+            modules.add(members, of: file, sums: try SelectorFile.sums(beside: subject))
+        case .list(let lines):
+            let countBefore = imageNames.count + inferred.count
+            try add(lines, parser)
+            let isOnlyInferred = !lines.isEmpty && lines.allSatisfy(\.isInferred)
+            if isOnlyInferred, imageNames.count + inferred.count == countBefore {
+                let messages =
+                    (reader.warnings + allWarnings).map(\.text) + ["\(subject) names no usable image"]
+                throw CommandFailure(.badData, messages.joined(separator: "\n"))
             }
         }
-        try add(try reader.finish(), parser)
-        // Overlays and values files repeat the warnings of what they share.
-        var seen: Set<String> = []
-        warnings = (reader.warnings + warnings).filter { seen.insert($0).inserted }
+    }
+
+    /// Returns the name without its tag and digest.
+    private static func repository(of name: String) -> String {
+        let start = name.lastIndex(of: "/") ?? name.startIndex
+        return String(name[..<(name[start...].firstIndex(where: ":@".contains) ?? name.endIndex)])
     }
 
     /// Adds the inferred images that exist, and warns about the others.
@@ -79,7 +106,7 @@ package struct WarmRequest: Sendable {
                     try await obstacle(to: parser.written(line.name), content), forKey: line.name)
             }
             if let reason = obstacles[line.name] ?? nil {
-                warnings.append(line.skipped(reason))
+                allWarnings.append(line.skipped(reason))
             } else {
                 try add(image: line.name, parser)
                 imageNames.append(line)
@@ -87,7 +114,8 @@ package struct WarmRequest: Sendable {
         }
         guard inferred.isEmpty || !imageNames.isEmpty || !modules.items.isEmpty else {
             throw CommandFailure(
-                .badData, (warnings + ["the sources name no usable image"]).joined(separator: "\n"))
+                .badData,
+                (warnings.map(\.text) + ["the sources name no usable image"]).joined(separator: "\n"))
         }
         inferred = []
     }
@@ -109,21 +137,6 @@ package struct WarmRequest: Sendable {
         return systems.contains("windows") && !systems.contains("linux") ? "it is only for Windows" : nil
     }
 
-    /// Adds the toolchains that the programs require.
-    package mutating func addToolchains(for platform: Platform) {
-        for program in programs {
-            modules.addToolchain(of: program, os: platform.os, architecture: platform.architecture)
-        }
-    }
-
-    /// The toolchains that the programs require and that the request has for no platform, such as `go1.27.1`.
-    package var missingToolchains: [String] {
-        let versions = modules.modules.filter { $0.path == .toolchain }.map { "\($0.version)" }
-        return Set(programs.compactMap(\.toolchainName)).sorted().filter { name in
-            !versions.contains { $0.hasPrefix("v0.0.1-\(name).") }
-        }
-    }
-
     /// Adds the images that the tag selectors stand for now.
     package mutating func selectTags(
         from content: any ContentService, _ parser: PinPattern, note: (String) -> Void
@@ -140,7 +153,7 @@ package struct WarmRequest: Sendable {
         for line in lines where failures.count < 20 {
             do throws(CommandFailure) { try add(line, parser) } catch {
                 if line.isInferred {
-                    warnings.append(line.skipped(error.message))
+                    allWarnings.append(line.skipped(error.message))
                 } else {
                     failures.append(line.failure(error))
                 }
@@ -153,7 +166,7 @@ package struct WarmRequest: Sendable {
 
     private mutating func add(_ line: SelectorFile.Line, _ parser: PinPattern) throws(CommandFailure) {
         if let warning = try parser.checkClientName(of: line, isStrict: !isConfigured) {
-            warnings.append(warning)
+            allWarnings.append(warning)
         }
         switch parser.subject(line.name) {
         case .module(let text): try modules.add(parsing: text)

@@ -8,6 +8,7 @@ import Selectors
 import Support
 import Upstream
 import Warming
+import Workloads
 
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -61,11 +62,12 @@ struct ConfigCommand: ParsableCommand {
             var failures: [(key: String, failure: CommandFailure)] = []
             func warn(_ text: String) { Terminal.printError("edgenode: warning: \(text)") }
             for list in configuration.warm {
-                do { for warning in try list.request(parser).warnings { warn(warning) } } catch {
+                do { for warning in try list.request(parser).warnings { warn(warning.text) } } catch {
                     failures.append(("warm.what of \(list.name)", error))
                 }
             }
-            do { for warning in try configuration.keep.request(parser).warnings { warn(warning) } } catch {
+            do { for warning in try configuration.keep.request(parser).warnings { warn(warning.text) } } catch
+            {
                 failures.append(("keep.images", error))
             }
             return failures.compactMap { key, failure in

@@ -1,29 +1,33 @@
 import ArgumentParser
 import Support
+import Workloads
 
 /// The option that turns the warnings about sources into errors.
 package struct StrictOption: ParsableArguments {
     @Flag(
         help:
             """
-            Fail if a source has a file that is not understood, or if an image, a chart or a toolchain is skipped. \
-            For rollout create and warm, also fail instead of resolving a tag or a module query from the cache.
+            Fail after any warning about the sources, even for a locally built image. For warm, also fail instead of \
+            resolving a tag or a module query from the cache. For rollout create, also fail if a go.mod's toolchain is \
+            left out, or if an import stands in for a registry that refuses or is unreachable.
             """
     )
     package var strict = false
 
     package init() {}
 
-    package func check(_ warnings: [String]) throws(CommandFailure) {
+    package func check(_ warnings: [SourceWarning]) throws(CommandFailure) {
         guard strict, !warnings.isEmpty else { return }
         let summary =
             "stopped, because --strict is set and the sources have \(pluralize(warnings.count, "warning"))"
-        throw CommandFailure(.badData, (warnings + [summary]).joined(separator: "\n"))
+        throw CommandFailure(.badData, (warnings.map(\.text) + [summary]).joined(separator: "\n"))
     }
 
     /// Prints the warnings, unless they are errors.
-    package func report(_ warnings: [String]) throws(CommandFailure) {
+    package func report(_ warnings: [SourceWarning]) throws(CommandFailure) {
         try check(warnings)
-        for warning in warnings { Terminal.printError("warning: \(warning)") }
+        for warning in warnings {
+            Terminal.printError("\(warning.kind == .local ? "note" : "warning"): \(warning.text)")
+        }
     }
 }

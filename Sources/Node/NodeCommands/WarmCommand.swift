@@ -11,6 +11,7 @@ import StatusReport
 import StatusUI
 import Support
 import Warming
+import Workloads
 
 package struct WarmCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -20,8 +21,8 @@ package struct WarmCommand: AsyncParsableCommand {
             Arguments are modules or packages (path@version, path@branch, or path for the latest version), \
             images, tag selectors (app:4.*, app:^4.2,newest=3), and files: go.sum, go.mod, go.work, Kubernetes \
             YAML, compose files, quadlets, Dockerfiles, or a list with one name per line and # for comments. A \
-            directory stands for its go.work or go.mod, or else for such files below it. Kustomizations, charts \
-            and compose projects are rendered with their own tools where necessary. Use - for \
+            directory stands for its go.work or go.mod, or else for such files below it. Kustomizations and \
+            charts are rendered with their own tools where necessary. Use - for \
             standard input. With --url, that node fetches the content, and only its progress is sent here.
 
             For a module or program, the node fetches everything needed to build it: its dependencies, the \
@@ -30,7 +31,9 @@ package struct WarmCommand: AsyncParsableCommand {
             fetched or did not fit in the store. Run the command again to resume.
 
             With --check, nothing is fetched. The command lists what the site could not serve offline, and \
-            exits with 0 if there is nothing, with 1 if there is, and with 69 if that is unknown.
+            exits with 0 if there is nothing, with 1 if there is, with 69 if that is unknown or a source was \
+            partly skipped, and with 65 if there is nothing to check. Locally built images and GOPRIVATE modules \
+            are only counted.
 
             \(SelectorHelp.text)
 
@@ -53,7 +56,9 @@ package struct WarmCommand: AsyncParsableCommand {
     var platform: [Platform] = []
     @Flag(help: "Fetch all platforms of each image.")
     var allPlatforms = false
-    @Flag(help: "Also fetch the toolchains that go.mod and go.work files require, for the same platforms.")
+    @Flag(
+        help: "Also fetch the toolchains that the programs and named modules require, for the same platforms."
+    )
     var toolchains = false
     @Option(help: ArgumentHelp("The number of concurrent requests (1 to 64).", valueName: "number"))
     var parallel = 8
@@ -85,22 +90,17 @@ package struct WarmCommand: AsyncParsableCommand {
     package func run() async throws {
         let configuration = try await location.configuration(for: subjects)
         let parser = try PinPattern(configuration)
-        let skipped = Watched<Set<ModulePath>>([])
-        var request = try WarmRequest(
-            subjects, parser, platforms: allPlatforms ? [] : platform.isEmpty ? [.ofThisMachine] : platform,
-            omits: Self.omission(ofModulesUnknownTo: configuration, noting: skipped))
-        if toolchains {
-            for platform in platform.isEmpty ? [.ofThisMachine] : platform {
-                request.addToolchains(for: platform)
-            }
-        }
+        let direct = DirectModules(except: configuration.privateModules.matches)
+        var request = try direct.request(subjects, parser, platforms: allPlatforms ? [] : platforms)
+        if toolchains { request.modules.includeToolchains(for: platforms) }
         let client = try client(configuration)
-        if check { return try await check(request, OfflineCheck(client: client, parser: parser), skipped) }
+        if check { return try await check(request, OfflineCheck(client: client, parser: parser), direct) }
         let line = ProgressLine()
         let summary = try await client.withContent { node in
             try await request.resolveInferredImages(with: node, parser)
             try strictness.report(request.warnings)
-            let content: any ContentService = strictness.strict ? CurrentContent(node, isStrict: true) : node
+            let content: any ContentService =
+                strictness.strict ? CurrentContent(node, remedy: "omit --strict to use the cache") : node
             try await request.selectTags(from: content, parser) { Terminal.printError("note: \($0)") }
             var run = PrefetchRun(content, concurrency: parallel) { event in
                 switch event {
@@ -113,53 +113,60 @@ package struct WarmCommand: AsyncParsableCommand {
             return try await run.run(request.modules, request.images)
         }
         line.end()
+        note(direct, toolchains: summary.missingToolchains)
         let reserveNote = location.url == nil ? configuration.storeConfiguration.reserveNote : nil
         try await report(summary, client, reserveNote: reserveNote)
     }
 
-    /// The node would send the names of the caller's private modules to public servers, unless it knows them as private.
-    private static func omission(
-        ofModulesUnknownTo configuration: NodeConfiguration, noting skipped: Watched<Set<ModulePath>>
-    ) -> @Sendable (ModulePath) -> Bool {
-        let direct = DirectModules.patterns
-        let known = configuration.privateModules
-        return { path in
-            guard direct.matches(path), !known.matches(path) else { return false }
-            if skipped.update({ $0.insert(path).inserted }) {
-                Terminal.printError(
-                    "note: skipped \(path): go fetches it without the node, as GOPRIVATE or GONOPROXY demands"
-                )
-            }
-            return true
-        }
+    private var platforms: [Platform] { platform.isEmpty ? [.ofThisMachine] : platform }
+
+    /// Says which modules are left out.
+    private func note(_ direct: DirectModules, toolchains: [String]) {
+        let notes =
+            direct.notes
+            + toolchains.map { Self.note(onToolchain: $0, remedy: "add --toolchains to include it") }
+        for note in notes { Terminal.printError("note: \(note)") }
     }
 
-    private func check(_ request: WarmRequest, _ site: OfflineCheck, _ skipped: Watched<Set<ModulePath>>)
-        async throws
-    {
+    package static func note(onToolchain name: String, remedy: String) -> String {
+        "left out the Go toolchain \(name), which a client with an older Go downloads before it builds; \(remedy)"
+    }
+
+    private func check(_ request: WarmRequest, _ site: OfflineCheck, _ direct: DirectModules) async throws {
         var request = request
         try await request.resolveInferredImages(with: site, site.parser)
-        try strictness.report(request.warnings)
+        let warnings = request.warnings
+        try strictness.report(warnings)
         try await request.selectTags(from: site, site.parser) { Terminal.printError("note: \($0)") }
-        let items = try await site.states(
-            of: request, platforms: platform.isEmpty ? [.ofThisMachine] : platform)
+        let (items, toolchains) = try await site.states(of: request, platforms: platforms)
+        note(direct, toolchains: toolchains)
+        guard !items.isEmpty else { throw CommandFailure(.badData, "the sources name nothing to check") }
         let lacking = items.filter { !$0.state.isPullable }
         for line in Table.offline(lacking, now: Int64(Date().timeIntervalSince1970), in: .text).lines {
             Terminal.show(line)
         }
-        guard !lacking.isEmpty else {
-            let count = skipped.value.count
-            let scope = count == 0 ? "everything" : "everything except \(pluralize(count, "skipped module"))"
-            return Terminal.show(
-                "\(scope) can be pulled offline" + (items.isEmpty ? "" : ": \(items.stateSummary)"))
-        }
-        if lacking.allSatisfy({ $0.state == .unknown }) {
+        guard lacking.allSatisfy({ $0.state == .unknown }) else {
             throw CommandFailure(
-                .unavailable, "cannot tell whether everything can be pulled offline: \(items.stateSummary)")
+                .incomplete,
+                "not everything can be pulled offline: \(items.stateSummary); run this without --check")
         }
-        throw CommandFailure(
-            .incomplete,
-            "not everything can be pulled offline: \(items.stateSummary); run this without --check")
+        let gaps = warnings.count { $0.kind == .skipped || $0.kind == .doubt }
+        guard lacking.isEmpty, gaps == 0 else {
+            throw CommandFailure(
+                .unavailable,
+                "cannot tell whether the site has all that the sources need: \(items.stateSummary)"
+                    + (gaps == 0 ? "" : ", and \(pluralize(gaps, "warning")) about what was skipped"))
+        }
+        let unchecked = [
+            (warnings.count { $0.kind == .local }, "locally built image"),
+            (direct.notes.count, "GOPRIVATE module"),
+        ]
+        .filter { $0.0 > 0 }.map { pluralize($0, $1) }
+        Terminal.show(
+            unchecked.isEmpty
+                ? "everything can be pulled offline: \(items.stateSummary)"
+                : "the checked content can be pulled offline: \(items.stateSummary); "
+                    + "not checked: \(unchecked.joined(separator: ", "))")
     }
 
     private func client(_ configuration: NodeConfiguration) throws -> NodeClient {

@@ -183,7 +183,7 @@ struct SavedFilesTests {
 extension SelectorFile {
     /// Reads a source that must cause no warning.
     fileprivate init?(_ argument: String) throws(CommandFailure) {
-        var reader = WorkloadReader(runsTools: false)
+        var reader = WorkloadReader(isForCommand: false)
         try self.init(argument, reader: &reader)
         #expect(reader.warnings.isEmpty)
     }

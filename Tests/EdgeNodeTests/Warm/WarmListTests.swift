@@ -1,4 +1,5 @@
 import GoModule
+import OCI
 import Prefetch
 import Support
 import Testing
@@ -134,7 +135,9 @@ struct WarmListTests {
             parsing: "module example.com/tool\ngo 1.22.3\nrequire example.com/a v1.0.0 // indirect\n")
         list.addGraph(of: file, tool, whole: false, root: 0)
         #expect(Self.zips(list) == ["example.com/tool@v1.0.0.zip", "example.com/a@v1.0.0.zip"])
-        list.addToolchain(of: file, os: "linux", architecture: "arm64")
+        #expect(list.missingToolchains == ["go1.22.3"])
+        list.includeToolchains(for: [try #require(Platform(parsing: "linux/arm64"))])
+        #expect(list.missingToolchains.isEmpty)
         #expect(Self.zips(list).last == "golang.org/toolchain@v0.0.1-go1.22.3.linux-arm64.zip")
     }
 

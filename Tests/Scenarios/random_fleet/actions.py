@@ -186,8 +186,7 @@ class Actions:
         assert reply.status == 200, f"the release was refused: {reply.body.decode()}"
         change = json.loads(reply.body)
         resolved = {tag: self.images[image["digest"]] for image in change["details"]["images"] for tag in tags if is_named(image, tag)}
-        is_outdated = any("may be outdated" in note for note in change["notes"])
-        assert resolved == images or is_outdated, f"the revision has other images than the registry: {change}"
+        assert resolved == images, f"the revision has other images than the registry: {change}"
         revision.images = resolved
         if not change["changed"]:
             last.promotes_itself |= revision.promotes_itself

@@ -4,42 +4,34 @@ import PullThrough
 import Support
 
 /// Resolves tags, lists of tags and version queries at their origin, for commands that ask for the current state.
-/// A refusal always fails. Content that a digest or a version names is fetched as usual.
+/// It fails if the origin refuses or is unreachable. Content that a digest or a version names is fetched as usual.
 package struct CurrentContent: ContentService {
-    /// Ends the note about a name that was resolved from the cache, before its cause.
-    package static let outdatedNotice = " was resolved from the cache and may be outdated"
-
     private let base: any ContentService
-    private let isStrict: Bool
-    private let outdated = Watched<[String]>([])
+    private let remedy: String
     /// The failures of the registries that have timed out, so that their other names do not wait as well.
     private let timeouts = Watched<[RegistryHost: ContentFailure]>([:])
 
-    /// - Parameter isStrict: whether an unreachable origin fails too, instead of leaving the answer to the cache.
-    package init(_ base: any ContentService, isStrict: Bool) { (self.base, self.isStrict) = (base, isStrict) }
-
-    /// A message for each name that was resolved from the cache.
-    package var notes: [String] { outdated.value }
-
-    /// The notes, except those about imports that stand in for names that their registry refuses.
-    package var outages: [String] { notes.filter { !$0.contains(NamePuller.importNotice) } }
+    /// - Parameter remedy: what to do instead of waiting for an unreachable origin.
+    package init(_ base: any ContentService, remedy: String) {
+        self.base = base
+        self.remedy = remedy
+    }
 
     package func ensure(
         _ content: ContentID, as caller: Caller, options: FetchOptions, progress: @Sendable (Int64) -> Void
     ) async throws(ContentFailure) -> StoredContent {
-        let name: String
         var registry: RegistryHost?
         switch content {
         case .manifest(let repository, .tag(let tag)) where !tag.isOfDigest:
-            (name, registry) = ("\(repository):\(tag)", repository.registry)
-        case .go(.latest(let path)): name = "\(path)@latest"
-        case .go(.info(let path, let query)) where query.version == nil: name = "\(path)@\(query.text)"
+            registry = repository.registry
+        case .go(.latest): break
+        case .go(.info(_, let query)) where query.version == nil: break
         default: return try await base.ensure(content, as: caller, options: options, progress: progress)
         }
-        return try await lookUp(name, at: registry, options) {
+        return try await lookUp(at: registry, options) {
             (options: FetchOptions) async throws(ContentFailure) -> StoredContent in
             let stored = try await base.ensure(content, as: caller, options: options, progress: progress)
-            if options.needsCurrent, let warning = stored.warning {
+            if let warning = stored.warning {
                 throw ContentFailure(.unavailable, warning)
             }
             return stored
@@ -52,8 +44,7 @@ package struct CurrentContent: ContentService {
         var rateLimit = RateLimitWait()
         while true {
             do throws(ContentFailure) {
-                return try await lookUp("the list of tags of \(repository)", at: repository.registry, options)
-                {
+                return try await lookUp(at: repository.registry, options) {
                     (options: FetchOptions) async throws(ContentFailure) -> [String] in
                     try await base.tags(of: repository, options: options)
                 }
@@ -71,7 +62,7 @@ package struct CurrentContent: ContentService {
     }
 
     private func lookUp<Value>(
-        _ name: String, at registry: RegistryHost?, _ options: FetchOptions,
+        at registry: RegistryHost?, _ options: FetchOptions,
         _ fetch: (FetchOptions) async throws(ContentFailure) -> Value
     ) async throws(ContentFailure) -> Value {
         var current = options
@@ -89,12 +80,6 @@ package struct CurrentContent: ContentService {
         if let registry, outage.description.contains(" timed out ") {
             timeouts.update { $0[registry] = outage }
         }
-        guard !isStrict else {
-            throw ContentFailure(
-                .unavailable, "\(outage); try again later, or omit --strict to use the cache")
-        }
-        let value = try await fetch(options)
-        outdated.update { $0.append("\(name)\(Self.outdatedNotice): \(outage)") }
-        return value
+        throw ContentFailure(.unavailable, "\(outage); try again later, or \(remedy)")
     }
 }

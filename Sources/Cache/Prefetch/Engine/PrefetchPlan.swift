@@ -19,6 +19,8 @@ package struct PrefetchPlan: Sendable {
         package var failures: [String]
         /// The kind of each failed fetch or lookup, in order.
         var causes: [FailureKind] = []
+        /// See `WarmList.missingToolchains`.
+        package var missingToolchains: [String] = []
 
         package init(failures: [String] = []) { self.failures = failures }
     }

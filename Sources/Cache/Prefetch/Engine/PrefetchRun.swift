@@ -64,7 +64,9 @@ package struct PrefetchRun: Sendable {
                     "\(image): skipped attachments beyond the last \(count) or over \(size) MiB; name them by digest to fetch them"
                 ))
         }
-        return plan.summary
+        var summary = plan.summary
+        summary.missingToolchains = plan.modules.missingToolchains
+        return summary
     }
 
     /// Fetches the plan's items and those that they lead to.

@@ -1,4 +1,5 @@
 import GoModule
+import OCI
 import Support
 
 /// The module files that the go command will request: those of each program's build list, and the `go.mod`
@@ -95,6 +96,10 @@ package struct WarmList: Sendable, Equatable {
     package private(set) var modules: Set<ModuleIdentity> = []
     /// The modules that the user has named.
     private var named: Set<ModulePath> = []
+    /// The toolchains that the programs and the named modules require, such as `go1.27.1`.
+    private var toolchains: Set<String> = []
+    /// The platforms for which those are fetched.
+    private var toolchainPlatforms: [Platform] = []
     private let omits: @Sendable (ModulePath) -> Bool
 
     /// - Parameter omits: returns whether to leave out a module that a file lists or another module requires.
@@ -131,6 +136,7 @@ package struct WarmList: Sendable, Equatable {
     /// - Parameter sums: the `go.sum` next to it, which is used in tidying the program.
     package mutating func add(_ file: GoModFile, sums: [GoSum] = []) {
         add([file], Root(replacements: [file.replacements]), sums)
+        requireToolchain(of: file)
     }
 
     /// Like `add(_:)`, for the modules of a `go.work`. Requirements among them are not fetched, and the
@@ -141,6 +147,7 @@ package struct WarmList: Sendable, Equatable {
             Root(
                 replacements: [workspace.replacements, modules.flatMap(\.replacements)],
                 own: Set(modules.compactMap(\.module))), sums)
+        for file in [workspace] + modules { requireToolchain(of: file) }
     }
 
     private mutating func add(_ files: [GoModFile], _ root: Root, _ sums: [GoSum]) {
@@ -187,6 +194,7 @@ package struct WarmList: Sendable, Equatable {
     /// Extends the graph with the requirements in the fetched `go.mod` of a `.graph` item.
     package mutating func addGraph(of file: GoModFile, _ module: ModuleIdentity, whole: Bool, root: Int) {
         if roots[root].main == module {
+            requireToolchain(of: file)
             if !file.prunesGraph { roots[root].selected = [:] }
             for requirement in file.requirements { require(requirement, of: root, whole: !file.prunesGraph) }
             return
@@ -276,12 +284,33 @@ package struct WarmList: Sendable, Equatable {
         add(.news(module.path))
     }
 
-    /// Adds the toolchain that a program requires, for one platform.
-    package mutating func addToolchain(of file: GoModFile, os: String, architecture: String) {
-        guard let name = file.toolchainName,
-            let version = try? ModuleVersion("v0.0.1-\(name).\(os)-\(architecture)")
-        else { return }
-        add(ModuleIdentity(path: .toolchain, version: version))
+    // MARK: toolchains
+
+    /// Adds the required toolchains for these platforms, including those of named modules, which are known later.
+    package mutating func includeToolchains(for platforms: [Platform]) {
+        toolchainPlatforms = platforms
+        for name in toolchains.sorted() { addToolchain(name) }
+    }
+
+    /// The required toolchains that the list has for no platform, as far as they are known.
+    package var missingToolchains: [String] {
+        let versions = modules.filter { $0.path == .toolchain }.map { "\($0.version)" }
+        // An older go command cannot download a toolchain.
+        return toolchains.subtracting(["go1.21.0"]).sorted().filter { name in
+            !versions.contains { $0.hasPrefix("v0.0.1-\(name).") }
+        }
+    }
+
+    private mutating func requireToolchain(of file: GoModFile) {
+        if let name = file.toolchainName, toolchains.insert(name).inserted { addToolchain(name) }
+    }
+
+    private mutating func addToolchain(_ name: String) {
+        for platform in toolchainPlatforms {
+            guard let version = try? ModuleVersion("v0.0.1-\(name).\(platform.os)-\(platform.architecture)")
+            else { continue }
+            add(ModuleIdentity(path: .toolchain, version: version))
+        }
     }
 
     /// Adds a checksum database lookup for every module whose zip is wanted.
@@ -303,7 +332,7 @@ extension GoModFile {
     }
 
     /// The toolchain that the go command switches to, or nil if any will do (https://go.dev/doc/toolchain).
-    package var toolchainName: String? {
+    var toolchainName: String? {
         if let toolchain, toolchain != "default" { return toolchain }
         guard let goVersion, isAtLeast(minor: 21) else { return nil }
         return "go\(goVersion)" + (goVersion.split(separator: ".").count == 2 ? ".0" : "")

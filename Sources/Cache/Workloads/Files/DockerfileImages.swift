@@ -8,10 +8,10 @@ enum DockerfileImages {
         let all = instructions(in: text, problems: &problems)
         for (line, words) in all {
             func add(_ word: Substring) {
-                do throws(Variables.Unset) {
-                    let name = try Variables.expand(word.filter { $0 != "\"" }[...], arguments)
+                do throws(Variables.Failure) {
+                    let name = try Variables(arguments).expand(word.filter { $0 != "\"" })
                     if name.isEmpty || name.hasPrefix("/") || [":", "@", "/"].contains(name.last) {
-                        throw Variables.Unset(
+                        throw Variables.Failure(
                             name: String(
                                 word.drop { $0 != "$" }.drop { "${".contains($0) }.prefix {
                                     !"}/:\"".contains($0)
@@ -46,7 +46,7 @@ enum DockerfileImages {
                         continue
                     }
                     let value = operand[equals...].dropFirst().filter { !"\"'".contains($0) }
-                    arguments[String(operand[..<equals])] = try? Variables.expand(value[...], arguments)
+                    arguments[String(operand[..<equals])] = try? Variables(arguments).expand(value)
                 }
             case "from":
                 operands.prefix(1).forEach(add)

@@ -36,9 +36,11 @@ struct ImageText {
     static func incomplete(_ value: String, key: String, line: Int) -> WorkloadFile.Problem {
         let isRepository = value.contains("/") && (try? ImageReference(parsing: value)) != nil
         let subject = isRepository ? value : String(key.prefix(80)).debugDescription
+        let isImage = isRepository || ["image", "images"].contains(where: key.lowercased().hasSuffix)
         return WorkloadFile.Problem(
             line: line,
-            reason: "skipped \(subject); if it names an image, add the image with its tag as another source")
+            reason: "skipped \(subject); if it names an image, add the image with its tag as another source",
+            kind: isImage ? .skipped : .doubt, image: value)
     }
 
     private mutating func search(_ row: Substring, key: String, line: Int) {

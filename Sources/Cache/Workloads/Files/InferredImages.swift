@@ -14,12 +14,12 @@ struct InferredImages {
     private(set) var warnings: [WorkloadFile.Problem] = []
     /// The lines and texts of the values that the caller has dealt with.
     private let handled: Set<WorkloadFile.Image>
-    private let variables: [String: String]?
+    private let variables: Variables?
 
     /// - Parameter variables: those of a compose file.
     init(
         in root: YAMLNode, key: String = "", handled: Set<WorkloadFile.Image> = [],
-        variables: [String: String]? = nil
+        variables: Variables? = nil
     ) {
         self.handled = handled
         self.variables = variables
@@ -31,7 +31,7 @@ struct InferredImages {
         guard let node, let text = node.scalar, !["", "null", "~"].contains(text),
             !handled.contains(WorkloadFile.Image(name: text, line: node.line))
         else { return nil }
-        return variables.flatMap { try? Variables.expand(text[...], $0) } ?? text
+        return variables.flatMap { try? $0.expand(text) } ?? text
     }
 
     /// - Parameter isUsed: false if every image is only a warning.
@@ -87,7 +87,7 @@ struct InferredImages {
         if isUsed { return images.append(image) }
         let reason =
             "skipped \(image.name), which seems to be unused; if it is used, add it as another source"
-        warnings.append(WorkloadFile.Problem(line: image.line, reason: reason))
+        warnings.append(WorkloadFile.Problem(line: image.line, reason: reason, image: image.name))
     }
 
     /// Joins the parts of `{registry, repository, tag, digest}`.

@@ -12,7 +12,7 @@ struct QuadletImages {
     static let types = ["container", "image", "volume", "kube", "build", "pod", "network", "artifact"]
 
     private(set) var findings = WorkloadFile.Findings()
-    private var variables: [String: String] = [:]
+    private var variables = Variables([:])
 
     init(_ text: String) {
         let sections = text.split(whereSeparator: \.isNewline).map { TextDecoding.trimmed($0).lowercased() }
@@ -20,8 +20,11 @@ struct QuadletImages {
         let all = Self.entries(in: text)
         // systemd expands the service's own variables in the command that the quadlet becomes.
         for entry in all where entry.section == "service" && entry.key == "Environment" {
-            let assignments = entry.value.filter { $0 != "\"" }.replacing(" ", with: "\n")
-            variables.merge(Variables.parse(environmentFile: assignments)) { _, later in later }
+            for assignment in entry.value.filter({ !"\"'".contains($0) }).split(separator: " ") {
+                guard let equals = assignment.firstIndex(of: "=") else { continue }
+                variables.values[String(assignment[..<equals])] = Variables.Value(
+                    text: String(assignment[equals...].dropFirst()))
+            }
         }
         let entries = all.filter { Self.types.contains($0.section) }
         let imageLine = entries.last { $0.key == "Image" }?.line
@@ -36,7 +39,7 @@ struct QuadletImages {
                 let source = String(entry.value.prefix { $0 != ":" })
                 if source.hasSuffix(".volume") { refer(to: source, line: entry.line, isOptional: true) }
             case "ImageTag" where entry.section == "build":
-                findings.warn(entry.line, "skipped \(entry.value), which podman builds")
+                findings.warn(entry.line, "skipped \(entry.value), which podman builds", kind: .local)
             case "Exec", "PodmanArgs", "Environment":
                 let found = ImageText(entry.value, key: entry.key, line: entry.line)
                 findings.images += found.images
@@ -60,7 +63,7 @@ struct QuadletImages {
 
     private mutating func add(_ value: String, line: Int) {
         guard !value.isEmpty else { return }
-        guard !value.contains("%"), var name = try? Variables.expand(value[...], variables) else {
+        guard !value.contains("%"), var name = try? variables.expand(value) else {
             let reason = "\(value) depends on a specifier or a variable of systemd; list the image instead"
             return findings.problems.append(WorkloadFile.Problem(line: line, reason: reason))
         }
@@ -71,7 +74,7 @@ struct QuadletImages {
         if !name.contains("/"), [".image", ".build", ".artifact"].contains(where: name.hasSuffix) {
             refer(to: name, line: line)
         } else if localPrefixes.contains(where: name.hasPrefix) {
-            findings.warn(line, "skipped \(name), which podman does not pull from a registry")
+            findings.warn(line, "skipped \(name), which podman does not pull from a registry", kind: .local)
         } else {
             findings.images.append(WorkloadFile.Image(name: name, line: line))
         }

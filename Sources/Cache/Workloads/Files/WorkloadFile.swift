@@ -16,6 +16,8 @@ package struct WorkloadFile: Sendable {
         package var isInferred = false
         /// The `platform` of a compose service.
         package var platform: Platform?
+        /// The path of the file of a compose project that has the line.
+        package var file: String?
     }
 
     /// Another file or directory that names further images.
@@ -36,6 +38,13 @@ package struct WorkloadFile: Sendable {
     struct Problem: Error, Hashable {
         let line: Int
         let reason: String
+        /// For a warning: see `SourceWarning`.
+        var kind = SourceWarning.Kind.skipped
+        var image: String?
+        /// The path of the file of a compose project that has the line.
+        var file: String?
+
+        func message(in name: String) -> String { "\(name):\(line): \(reason)" }
     }
 
     package struct Findings: Sendable {
@@ -48,29 +57,39 @@ package struct WorkloadFile: Sendable {
         package var gitPaths: [Reference] = []
         package var releases: [Release] = []
         package var chartSources: [ChartRelease.Source] = []
+        /// The paths of the files that a compose project includes or merges, which are no projects of their own.
+        package var parts: [String] = []
         var warnings: [Problem] = []
         var problems: [Problem] = []
+        /// The failures to read other files.
+        var failures: [CommandFailure] = []
 
-        mutating func warn(_ line: Int, _ reason: String) {
-            warnings.append(Problem(line: line, reason: reason))
+        mutating func warn(_ line: Int, _ reason: String, kind: SourceWarning.Kind = .skipped) {
+            warnings.append(Problem(line: line, reason: reason, kind: kind))
         }
     }
 
     package let findings: Findings
-    /// The places that may name an image and were skipped, each with the file's name and the line.
-    package let warnings: [String]
+    package let warnings: [SourceWarning]
+    /// Why the file, or a part of it, cannot be read.
+    package let failures: [CommandFailure]
+    /// After a failure, only the images of a compose project's other services.
+    package let images: [Image]
 
-    package var images: [Image] { findings.images }
-
-    /// - Parameter variables: the values for `${NAME}` in a compose file.
-    /// - Throws: `CommandFailure.badData` that names each problem with its line.
-    package init(_ text: String, kind: Kind, named name: String, variables: [String: String] = [:])
-        throws(CommandFailure)
-    {
-        func describe(_ problem: Problem) -> String { "\(name):\(problem.line): \(problem.reason)" }
+    /// Blocks, because a compose file may need further files.
+    /// - Parameters:
+    ///   - name: the name for messages.
+    ///   - path: the file that has the text, or `-` for standard input.
+    ///   - environment: the values for `${NAME}` in a compose file, which have precedence over its `.env`.
+    package init(
+        _ text: String, kind: Kind, named name: String, at path: String, environment: [String: String]
+    ) {
+        func describe(_ problem: Problem) -> String {
+            problem.message(in: problem.file == path ? name : problem.file ?? name)
+        }
         var found = Findings()
         switch kind {
-        case .yaml: found = YAMLImages(text, variables: variables).findings
+        case .yaml: found = YAMLImages(text, at: path, environment: environment).findings
         case .quadlet: found = QuadletImages(text).findings
         case .dockerfile:
             found.images = DockerfileImages.read(text, problems: &found.problems)
@@ -80,14 +99,23 @@ package struct WorkloadFile: Sendable {
             found.images = words.images
             found.warnings = words.warnings
         }
-        guard found.problems.isEmpty else {
-            // Aliases repeat the problems of their anchors.
-            var seen: Set<Problem> = []
-            let problems = found.problems.filter { seen.insert($0).inserted }
-            throw CommandFailure(.badData, problems.prefix(20).map(describe).joined(separator: "\n"))
+        // Aliases repeat the problems of their anchors, and the variants of a compose project those of their files.
+        func ordered(_ problems: [Problem]) -> [Problem] {
+            Set(problems).sorted { ($0.file ?? "", $0.line, $0.reason) < ($1.file ?? "", $1.line, $1.reason) }
         }
         findings = found
-        warnings = Set(found.warnings).sorted { ($0.line, $0.reason) < ($1.line, $1.reason) }.map(describe)
+        warnings = ordered(found.warnings).map { SourceWarning($0.kind, describe($0), image: $0.image) }
+        failures = found.failures + ordered(found.problems).map { CommandFailure(.badData, describe($0)) }
+        var seen: Set<Image> = []
+        images = found.images.filter {
+            (found.problems.isEmpty || $0.file != nil) && seen.insert($0).inserted
+        }
+    }
+
+    /// Returns whether a text of any format seems to name an image.
+    package static func mentionsImage(_ text: String) -> Bool {
+        let words = ImageText(text.replacing(" = ", with: "="), key: "", line: 1)
+        return !words.images.isEmpty || words.warnings.contains { $0.kind == .skipped }
     }
 
     /// Recognizes a file by its name.

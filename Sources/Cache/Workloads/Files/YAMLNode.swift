@@ -1,6 +1,6 @@
 import Support
 
-/// A YAML value and its line number. Tags are ignored, and an alias is the node of its anchor.
+/// A YAML value and its line number. An alias is the node of its anchor.
 package struct YAMLNode {
     /// The key is empty if it is not a scalar.
     package typealias Entry = (key: String, value: YAMLNode)
@@ -18,6 +18,8 @@ package struct YAMLNode {
     var isPlain = false
     /// Whether a scalar begins on the next line, after `|` or `>`.
     var isBlock = false
+    /// For example `!reset`. It does not affect the value.
+    var tag: String?
 
     package var scalar: String? { if case .scalar(let text) = value { text } else { nil } }
     package var sequence: [YAMLNode]? { if case .sequence(let items) = value { items } else { nil } }
@@ -35,6 +37,28 @@ package struct YAMLNode {
                 case .tooLarge(let line): throw CommandFailure(.badData, "line \(line): too many values")
                 }
             }
+        }
+        return nil
+    }
+
+    /// Returns all documents of a file.
+    static func documents(of text: String, named name: String) throws(CommandFailure) -> [YAMLNode] {
+        var parser = YAMLParser()
+        var roots: [YAMLNode] = []
+        for document in YAMLDocument.all(in: text) {
+            do { roots += try parser.roots(of: document) } catch {
+                throw CommandFailure(.badData, WorkloadFile.Problem(error, in: text).message(in: name))
+            }
+        }
+        return roots
+    }
+
+    /// An entry whose key the mapping has twice, apart from merge keys.
+    var duplicateEntry: Entry? {
+        for (key, _) in mapping ?? [] where key.hasPrefix(YAMLParser.duplicatePrefix) && !key.hasSuffix("<<")
+        {
+            let name = String(key.drop { $0 != "-" }.dropFirst())
+            if let later = self[name] { return (name, later) }
         }
         return nil
     }

@@ -7,6 +7,9 @@ struct YAMLParser {
         case tooLarge(line: Int)
     }
 
+    /// Begins the key of an entry that a later one replaces. A number, a dash and the key follow.
+    static let duplicatePrefix = "duplicate#"
+
     private var budget = YAMLBudget()
     private var anchors: [String: YAMLNode] = [:]
     private var duplicates = 0
@@ -51,7 +54,7 @@ struct YAMLParser {
             defer { yaml_event_delete(&event) }
             let line = document.lineOffset + event.start_mark.line + 1
             guard budget.admits(event) else { throw .tooLarge(line: line) }
-            let node: YAMLNode
+            var node: YAMLNode
             switch event.type {
             case YAML_SCALAR_EVENT:
                 let bytes = UnsafeBufferPointer(
@@ -73,6 +76,7 @@ struct YAMLParser {
             case YAML_SEQUENCE_END_EVENT, YAML_MAPPING_END_EVENT, YAML_STREAM_END_EVENT: return found
             default: continue
             }
+            node.tag = event.tag ?? node.tag
             if let anchor = event.anchor { anchors[anchor] = node }
             found.append(node)
         }
@@ -86,7 +90,7 @@ struct YAMLParser {
             let key = nodes[index - 1].scalar
             if let key, let earlier = positions.updateValue(entries.count, forKey: key) {
                 duplicates += 1
-                entries[earlier].key = "duplicate\(duplicates)-\(key)"
+                entries[earlier].key = "\(Self.duplicatePrefix)\(duplicates)-\(key)"
             }
             entries.append((key ?? "", nodes[index]))
         }
@@ -106,6 +110,17 @@ struct YAMLParser {
 }
 
 extension yaml_event_t {
+    fileprivate var tag: String? {
+        let tag: UnsafeMutablePointer<UInt8>? =
+            switch type {
+            case YAML_SCALAR_EVENT: data.scalar.tag
+            case YAML_SEQUENCE_START_EVENT: data.sequence_start.tag
+            case YAML_MAPPING_START_EVENT: data.mapping_start.tag
+            default: nil
+            }
+        return tag.map { String(cString: $0) }
+    }
+
     /// The anchor that the event defines, or that an alias refers to.
     var anchor: String? {
         let name: UnsafeMutablePointer<UInt8>? =

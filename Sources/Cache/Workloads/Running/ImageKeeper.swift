@@ -11,6 +11,9 @@ import struct FoundationEssentials.Date
 
 /// Fetches and pins the images that are in use, as `KeepPlan` decides (docs/images.md).
 package actor ImageKeeper {
+    /// The images of the configured sources, each with its named platforms, and why further ones may be missing.
+    package typealias Listing = (images: [String: [Platform]], failure: String?)
+
     /// Nil while the feature is off.
     package nonisolated let status = Watched(NodeStatus.Keep?.none)
     /// The reference names of the kept digests and tags; nil until they are known.
@@ -51,10 +54,10 @@ package actor ImageKeeper {
     }
 
     /// Runs until the task is cancelled.
-    /// - Parameter list: returns the images that the configured sources name now, each with its named platforms.
+    /// - Parameter list: returns the images that the configured sources name now.
     package func run(
         _ settings: KeepSettings, prefetcher: Prefetcher, pullSecrets: PullSecrets,
-        list: @escaping @Sendable () async throws -> [String: [Platform]]
+        list: @escaping @Sendable () async throws -> Listing
     ) async {
         plan.apply(settings)
         guard settings.isEnabled else {
@@ -77,7 +80,7 @@ package actor ImageKeeper {
             var listed: [String] = []
             var failure: String?
             do {
-                namedPlatforms = try await list()
+                (namedPlatforms, failure) = try await list()
                 listed = namedPlatforms.keys.sorted()
             } catch { failure = "\(error)" }
             let due = plan.begin(listed: listed, failure: failure, cluster: cluster, at: clock.now)

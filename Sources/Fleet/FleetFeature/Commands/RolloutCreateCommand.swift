@@ -2,14 +2,18 @@ import ArgumentParser
 import FleetConfig
 import FleetHeadOffice
 import FleetModel
+import GoModule
 import NodeCommands
 import NodeConfig
+import NodeEnvironment
 import NodeRuntime
 import OCI
 import Prefetch
+import Routing
 import Selectors
 import Support
 import Warming
+import Workloads
 
 struct RolloutCreateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -19,8 +23,8 @@ struct RolloutCreateCommand: AsyncParsableCommand {
             nothing has changed, no revision is created. The command then waits while the head office fetches the \
             content. A login needs the role deployer.
 
-            The command fails if a registry or a module proxy refuses to resolve a tag or a query such as @latest. If \
-            one is unreachable, the command uses the cache and prints a note, or fails with --strict.
+            The command fails if it skips an image that is not built locally, or if a registry or a module proxy does \
+            not resolve a tag or a query such as @latest. Digests, module versions and imports work offline.
 
             EXAMPLES
               edgenode rollout create till --from site/till:4.2 --to 'shop-*' --canary shop-oslo
@@ -61,7 +65,7 @@ struct RolloutCreateCommand: AsyncParsableCommand {
     var settings: String?
     @Option(
         help: ArgumentHelp(
-            "Include the Go toolchain that a go.mod requires, for this platform. May be repeated. "
+            "Include the Go toolchain that a module requires, for this platform. May be repeated. "
                 + "Use none if the sites have it installed.", valueName: "os/arch"))
     var toolchain: [String] = []
     @OptionGroup var strictness: StrictOption
@@ -100,8 +104,12 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         let client = try options.location.client()
         let configuration = try await options.location.configuration(for: from)
         let parser = try PinPattern(configuration)
-        let (request, warnings) = try await readSources(parser, client)
-        try strictness.check(warnings)
+        // The head office may hide its private names from a deployer, and the rollout must still have those modules.
+        let direct = DirectModules {
+            [known = configuration.privateModules, hidden = configuration.inherited.hashed] path in
+            known.matches(path) || hidden.contains { $0.contains(path) }
+        }
+        let request = try await readSources(parser, client, direct)
         var names: Set<String> = []
         let namedPlatforms = request.namedPlatforms
         draft.images = request.imageNames.filter { names.insert($0.name).inserted }.map { line in
@@ -110,19 +118,19 @@ struct RolloutCreateCommand: AsyncParsableCommand {
             image.platforms = platforms.isEmpty ? nil : platforms
             return image
         }
-        let modules = try await moduleFiles(request.modules, client)
-        draft.files = modules.files
+        let modules = try await fetch(request.modules, client)
+        draft.files = modules.files.map(\.content)
         var change = try await client.changeRollout(
             dryRun ? RolloutRoutes.plan : RolloutRoutes.create,
             RolloutRequest(name, draft, ifRevision: condition.ifRevision, isStrict: strictness.strict))
-        if strictness.strict,
-            let note = change.notes.first(where: { $0.contains(CurrentContent.outdatedNotice) })
-        {
+        if let note = change.unconfirmedName(isStrict: strictness.strict) {
             throw CommandFailure(
                 .incomplete,
-                "\(note); the head office has used it despite --strict, so upgrade the head office")
+                "\(note); the head office has used it nevertheless, so upgrade the head office, and run this again"
+            )
         }
-        change.notes += modules.notes + warnings
+        change.notes +=
+            request.warnings.map(\.text) + direct.notes + notes(onToolchains: modules.missingToolchains)
         if draft.images.contains(where: { $0.platforms != nil }),
             change.details?.images.contains(where: { $0.platforms != nil }) != true
         {
@@ -165,43 +173,49 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         try toolchain.filter { $0 != "none" }.map { try WarmCommand.parsePlatform($0) }
     }
 
-    /// Returns the content of the sources, and what it leaves out.
-    private func readSources(_ parser: PinPattern, _ client: NodeClient) async throws -> (
-        WarmRequest, warnings: [String]
-    ) {
-        var request = try WarmRequest(
+    /// - Throws: if the rollout would lack an image.
+    private func readSources(_ parser: PinPattern, _ client: NodeClient, _ direct: DirectModules) async throws
+        -> WarmRequest
+    {
+        var request = try direct.request(
             from.map { SelectorFile.isDirectory($0) && !$0.contains("/") ? "./\($0)" : $0 }, parser)
         try await client.withContent { try await request.resolveInferredImages(with: $0, parser) }
-        for platform in try toolchainPlatforms() { request.addToolchains(for: platform) }
-        // Every site stores all modules of a rollout, so a toolchain is too large to include unasked.
-        let omitted = (toolchain.contains("none") ? [] : request.missingToolchains).map {
-            "skipped the Go toolchain \($0), which a client with an older Go downloads before it builds; add "
-                + "--toolchain linux/amd64 for each platform that builds, or --toolchain none"
+        request.modules.includeToolchains(for: try toolchainPlatforms())
+        let toolchains = notes(onToolchains: request.modules.missingToolchains)
+        try strictness.check(request.warnings + toolchains.map { SourceWarning(.remark, $0) })
+        let skipped = request.warnings.filter { $0.kind == .skipped }.map(\.text)
+        guard skipped.isEmpty else {
+            let summary = "created nothing, because the sites would lack what was skipped"
+            throw CommandFailure(.badData, (skipped + [summary]).joined(separator: "\n"))
         }
-        return (request, request.warnings + omitted)
+        return request
     }
 
-    /// Has the node fetch the modules, and returns the names of their files and the notes about outdated queries.
-    private func moduleFiles(_ modules: WarmList, _ client: NodeClient) async throws -> (
-        files: [String], notes: [String]
-    ) {
-        guard !modules.items.isEmpty else { return ([], []) }
+    /// Every site stores all modules of a rollout, so a toolchain is too large to include unasked.
+    private func notes(onToolchains names: [String]) -> [String] {
+        let remedy = "add --toolchain linux/amd64 for each platform that builds, or --toolchain none"
+        return toolchain.contains("none")
+            ? [] : names.map { WarmCommand.note(onToolchain: $0, remedy: remedy) }
+    }
+
+    /// Has the node fetch the modules.
+    private func fetch(_ modules: WarmList, _ client: NodeClient) async throws -> PrefetchPlan.Summary {
+        guard !modules.items.isEmpty else { return PrefetchPlan.Summary() }
         let line = ProgressLine()
-        let (summary, notes) = try await client.withContent { node -> (PrefetchPlan.Summary, [String]) in
-            let content = CurrentContent(node, isStrict: strictness.strict)
+        let summary = try await client.withContent { node in
+            let content = CurrentContent(node, remedy: "name a version, which works offline")
             let run = PrefetchRun(content, concurrency: 8) { event in
                 if case .progress(let progress) = event {
                     line.show("resolving modules: \(progress.summary)")
                 }
             }
-            let summary = try await run.run(modules)
-            return (summary, content.notes)
+            return try await run.run(modules)
         }
         line.end()
         guard summary.failures.isEmpty else {
             throw CommandFailure(.incomplete, summary.failures.prefix(20).joined(separator: "\n"))
         }
-        return (summary.files.map(\.content), notes)
+        return summary
     }
 
     private static func seconds(_ text: String?, _ option: String) throws -> Int? {

@@ -2,6 +2,7 @@ import ChunkStore
 import FleetModel
 import OCI
 import Prefetch
+import PullThrough
 import Routing
 import Support
 import Workloads
@@ -17,8 +18,13 @@ struct DraftResolver {
     /// Why the draft's names were refused, by name.
     private(set) var refusals: [String: String] = [:]
 
-    private let current: CurrentContent
+    /// The notes about imports that stand in for names whose registry is unreachable.
+    private(set) var outages: [String] = []
+
+    /// Asks the registries.
     private let prefetcher: Prefetcher
+    /// Finds imports, as for a client. Nil if they do not stand in for a registry that fails.
+    private let fallback: Prefetcher?
     private let earlier: [(image: Rollout.Image, revision: Int)]
     private var failures: [String] = []
     /// By the name that was resolved.
@@ -26,20 +32,14 @@ struct DraftResolver {
 
     /// - Parameters:
     ///   - earlier: the revisions that the head office holds, in the order in which their digests are reused.
-    ///   - isStrict: whether an unreachable registry is a failure.
+    ///   - isStrict: whether an imported tag fails too while its registry refuses it or is unreachable.
     init(_ prefetcher: Prefetcher, after earlier: [Rollout] = [], isStrict: Bool = false) {
-        let current = CurrentContent(prefetcher.content, isStrict: isStrict)
         var asking = prefetcher
-        asking.content = current
-        self.current = current
+        asking.content = CurrentContent(prefetcher.content, remedy: "name a digest, which works offline")
+        fallback = isStrict ? nil : prefetcher
         self.prefetcher = asking
         self.earlier = earlier.flatMap { old in old.content.images.map { ($0, old.revision) } }
     }
-
-    /// A message for each name that was resolved from the cache.
-    var outdated: [String] { current.notes }
-    /// Those of `outdated` whose registry is unreachable.
-    var outages: [String] { current.outages }
 
     mutating func resolve(_ draft: RolloutDraft) async throws -> Rollout.Content {
         // An entry can select many tags.
@@ -108,6 +108,11 @@ struct DraftResolver {
             let tags = held.filter { $0.revision == source }.compactMap(\.image.tag)
             selected = selector.select(from: tags).map { ImageReference(repository, tag: $0, digest: nil) }
             guard !selected.isEmpty else { throw failure }
+        } catch let failure as ContentFailure where failure.kind == .unavailable {
+            guard let cached = try? await fallback?.images(selectedBy: name) else { throw failure }
+            for image in cached where try await !isImported(image) { throw failure }
+            selected = cached
+            noteImport(for: "the list of tags of \(selector.repository)", after: failure)
         }
         notes.append(TagSelector.note(name, chose: selected))
         return selected
@@ -118,7 +123,10 @@ struct DraftResolver {
         do { found = try await prefetcher.resolve(named, revalidates: true) } catch let failure
             as ContentFailure
         {
-            return try reuse(named, after: failure)
+            guard let imported = try await importedImage(named, after: failure) else {
+                return try reuse(named, after: failure)
+            }
+            found = imported
         }
         if named.digest == nil, !isHosted(named),
             try await prefetcher.store.isPinned(ReferenceName(prefetcher.pin(of: named)))
@@ -130,6 +138,35 @@ struct DraftResolver {
         let link = try await prefetcher.store.peekReference(ReferenceName(prefetcher.pin(of: found)))
         return Rollout.Image(
             found.repository, tag: found.tag, digest: digest, isPrivate: link?.access != .public)
+    }
+
+    /// Returns the import that stands in for a tag. A cached build never does, because the tag may have moved.
+    private mutating func importedImage(_ named: ImageReference, after failure: ContentFailure) async throws
+        -> ImageReference?
+    {
+        guard failure.kind == .unavailable, named.digest == nil,
+            let found = try? await fallback?.resolve(named, revalidates: false)
+        else { return nil }
+        // A parent's import is known only from its warning.
+        if !failure.description.contains(NamePuller.importNotice), try await !isImported(found) { return nil }
+        noteImport(for: "\(named)", after: failure)
+        return found
+    }
+
+    /// Returns whether the image's tag is an import, with the image's digest if it has one.
+    private func isImported(_ image: ImageReference) async throws -> Bool {
+        guard let name = try prefetcher.tagNames(of: [image]).first,
+            let tag = try await prefetcher.store.peekReference(ReferenceName(name))
+        else { return false }
+        return tag.isImported && tag.digest == image.digest ?? tag.digest
+    }
+
+    private mutating func noteImport(for name: String, after failure: ContentFailure) {
+        let isRefused = failure.description.contains(NamePuller.importNotice)
+        let note =
+            "\(name)\(RolloutChange.outdatedNotice): \(isRefused ? "" : NamePuller.importNotice)\(failure)"
+        notes.append(note)
+        if !isRefused { outages.append(note) }
     }
 
     /// Returns the image of an earlier revision if the registry says that the tag does not exist.

@@ -2,13 +2,14 @@ import FleetModel
 import FleetPlan
 import FleetSite
 import Prefetch
+import PullThrough
 
 /// The author of a change of a rollout, and its precondition.
 struct ChangeContext: Sendable {
     var author: String?
     /// The revision that must be the newest; 0 if the rollout must not exist.
     var expectedRevision: Int?
-    /// Whether an unreachable registry fails the change, instead of leaving its tags to the cache.
+    /// Whether an imported tag fails too while its registry refuses it or is unreachable.
     var isStrict = false
     /// Whether the change is a scheduled refresh.
     var isRefresh = false
@@ -68,5 +69,18 @@ extension RolloutHistory.Revision {
         var copy = self
         copy.images = images.map { $0.qualified(prefetcher) }
         return copy
+    }
+}
+
+extension RolloutChange {
+    /// Follows a name in the note that its registry has not confirmed it.
+    static let outdatedNotice = " was resolved from the cache and may be outdated"
+
+    /// Returns the note about a name that should have failed, which a head office of release 0.7.0 or older has
+    /// resolved from its cache.
+    package func unconfirmedName(isStrict: Bool) -> String? {
+        notes.first {
+            $0.contains(Self.outdatedNotice) && (isStrict || !$0.contains(NamePuller.importNotice))
+        }
     }
 }

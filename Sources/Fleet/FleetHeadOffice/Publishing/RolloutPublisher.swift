@@ -174,7 +174,7 @@ actor RolloutPublisher {
         // Sites may have reported a lost list in the meantime.
         let plan = plan(for: name)
         var change = try plan.create(draft, resolvedTo: content, author: context.author)
-        change.notes = resolver.notes + resolver.outdated + change.notes
+        change.notes = resolver.notes + change.notes
         change.deletedTags = resolver.deletedTags
         return (plan, namingWinners(change, of: plan), resolver.outages)
     }

@@ -9,7 +9,7 @@ package struct RolloutRequest<Argument: Sendable>: Sendable {
     package let argument: Argument
     /// The revision that must be the newest; 0 if the rollout must not exist.
     package let expectedRevision: Int?
-    /// For a draft: whether an unreachable registry fails the request.
+    /// For a draft: see `ChangeContext.isStrict`.
     let isStrict: Bool
 
     package init(

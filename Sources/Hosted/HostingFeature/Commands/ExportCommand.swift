@@ -82,7 +82,7 @@ struct ExportCommand: AsyncParsableCommand {
         if vulndb { request.includesVulnDB = true }
         let configuration = try options.load().configuration
         let parser = try PinPattern(configuration)
-        var reader = WorkloadReader(runsTools: true)
+        var reader = WorkloadReader(isForCommand: true)
         var lines: [SelectorFile.Line] = []
         for subject in subjects { lines += try Self.add(subject, to: &request, parser, reader: &reader) }
         lines += try reader.finish()
@@ -162,7 +162,7 @@ struct ExportCommand: AsyncParsableCommand {
     /// Adds the inferred images that can be exported, and warns about the others, as `warm` has skipped them too.
     private static func adding(
         _ inferred: [SelectorFile.Line], to request: ExportRequest, from store: any HostedAdministration,
-        _ parser: PinPattern, warnings: inout [String]
+        _ parser: PinPattern, warnings: inout [SourceWarning]
     ) async throws -> ExportRequest {
         var result = request
         for line in inferred {
@@ -183,7 +183,8 @@ struct ExportCommand: AsyncParsableCommand {
         }
         guard inferred.isEmpty || !result.images.isEmpty || !result.modules.isEmpty else {
             throw CommandFailure(
-                .badData, (warnings + ["the sources name no usable image"]).joined(separator: "\n"))
+                .badData,
+                (warnings.map(\.text) + ["the sources name no usable image"]).joined(separator: "\n"))
         }
         return result
     }

@@ -17,9 +17,12 @@ package struct OfflineCheck {
         self.parser = parser
     }
 
-    /// Returns the state of each image, module and go.mod of a request whose tags are selected.
+    /// Returns the state of each image, module and go.mod of a request whose tags are selected, and the
+    /// toolchains that it leaves out.
     /// - Parameter platforms: those of the images that name none. Without any, the platforms that were pulled.
-    package func states(of request: WarmRequest, platforms: [Platform]) async throws -> [OfflineItem] {
+    package func states(of request: WarmRequest, platforms: [Platform]) async throws -> (
+        items: [OfflineItem], missingToolchains: [String]
+    ) {
         var named: [ImageReference: [Platform]] = [:]
         for (name, platforms) in request.namedPlatforms {
             if let image = try? parser.written(name) { named[image, default: []] += platforms }
@@ -28,12 +31,15 @@ package struct OfflineCheck {
             let wanted = named[image, default: []].isEmpty ? platforms : named[image, default: []]
             return OfflineQuestion.Item(.image, "\(image)", platforms: wanted.map(\.description))
         }
-        return try await ask(images).contents + states(of: request.modules)
+        var modules = request.modules
+        let items = try await ask(images).contents + states(of: &modules)
+        return (items, modules.missingToolchains)
     }
 
     /// Follows the module graph through the go.mod files that the site has.
-    private func states(of modules: WarmList) async throws -> [OfflineItem] {
-        var (list, done, unresolved) = (modules, 0, [OfflineItem]())
+    private func states(of list: inout WarmList) async throws -> [OfflineItem] {
+        var done = 0
+        var unresolved: [OfflineItem] = []
         while done < list.items.count {
             let items = list.items.dropFirst(done)
             done = list.items.count
