@@ -124,6 +124,23 @@ class Git(Scenario):
         self.assertEqual(unreachable.returncode, 1)
         self.assertIn("name a version, which works offline", unreachable.stderr)
 
+    def test_a_slow_server_is_waited_for_and_a_silent_one_is_not(self):
+        self.commit("lib", "a")
+        self.start()
+
+        def versions():
+            return self.expect(self.edge.ask("GET", "/corp.test/lib/@v/list"), 200).body.split()
+
+        self.assertEqual(versions(), [b"v1.0.0"])
+        self.commit("lib", "b", "v1.1.0")
+        self.server.hook = lambda request: time.sleep(1.5) if "info/refs" in request.path else None
+        self.assertEqual(versions(), [b"v1.0.0", b"v1.1.0"])
+        self.server.hook = lambda request: time.sleep(60)
+        for limit in 4, 1:
+            start = time.monotonic()
+            self.assertEqual(versions(), [b"v1.0.0", b"v1.1.0"])
+            self.assert_budget(time.monotonic() - start, limit)
+
     def test_git_uses_the_proxy(self):
         seen, port = [], self.server.listener.server_port
 

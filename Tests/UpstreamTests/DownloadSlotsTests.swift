@@ -23,7 +23,7 @@ struct DownloadSlotsTests {
                 configuration, group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "test"))
             let pool = UpstreamPool(
                 transport: client, localHop: nil, metrics: UpstreamMetricsFamily(), bodies: .only(1),
-                slotClock: clock, logger: Logger(label: "test"))
+                clock: clock, logger: Logger(label: "test"))
             func get(_ name: String, limit: Int64 = 1 << 40) async throws -> String {
                 let request = UpstreamRequest(url.appending(name), limit: limit)
                 return String(

@@ -29,14 +29,14 @@ import Upstream
         initialBackoff: Duration = .seconds(3600),
         _ answer: @escaping @Sendable (_ path: String) async -> UpstreamFailure?
     ) -> UpstreamPool {
-        var breaker = CircuitBreaker.Configuration()
-        (breaker.initialBackoff, breaker.maximumBackoff) = (initialBackoff, initialBackoff)
         var timeout = UpstreamRetryPolicy()
+        timeout.initialBackoff = initialBackoff
+        timeout.maximumBackoff = initialBackoff
         (timeout.pauses, timeout.outage) = ([.zero, .zero, .zero], .seconds(30))
         var logger = Logger(label: "test")
         logger.logLevel = .critical
         return UpstreamPool(
-            transport: Scripted(answer: answer), breaker: breaker, retryPolicy: timeout,
+            transport: Scripted(answer: answer), retryPolicy: timeout,
             metrics: UpstreamMetricsFamily(), logger: logger)
     }
 
@@ -68,7 +68,7 @@ import Upstream
             #expect(await ask(pool, "bad") == failure)
             #expect(await ask(pool, "good") == nil)
         }
-        #expect(pool.health.map(\.state) == [.up])
+        #expect(pool.health(of: upstream).state == .up)
     }
 
     @Test(
@@ -80,8 +80,8 @@ import Upstream
     func backsOffWhenProbeAlsoFails(failure: UpstreamFailure) async throws {
         let pool = pool { _ in failure }
         #expect(await ask(pool, "a") == failure)
-        try await waitUntil { pool.health.map(\.state) == [.backingOff] }
-        #expect(pool.health.first?.lastFailure == failure.description)
+        try await waitUntil { pool.health(of: upstream).state.isDown }
+        #expect(pool.health(of: upstream).trouble == failure.description)
         guard case .backingOff = await ask(pool, "b") else {
             Issue.record("it is asked although it is away")
             return
@@ -90,7 +90,7 @@ import Upstream
 
     /// A failure just after a response starts no probe, and a probe on a dead connection takes seconds.
     @Test(arguments: [true, false])
-    func refusedConnectionShowsBeforeTheBreakerOpens(hasJustAnswered: Bool) async {
+    func refusedConnectionShowsBeforeAProbeFails(hasJustAnswered: Bool) async {
         let failure = UpstreamFailure.unreachable(upstream: "proxy.test", reason: "connection refused")
         let end = OneShot<Void>()
         defer { end.fulfil(()) }
@@ -100,10 +100,10 @@ import Upstream
         }
         if hasJustAnswered { #expect(await ask(pool, "good") == nil) }
         #expect(await ask(pool, "refused") == failure)
-        #expect(pool.health.map(\.state) == [.unreachable])
-        #expect(pool.health.first?.lastFailure == failure.description)
+        #expect(pool.health(of: upstream).state == .suspect)
+        #expect(pool.health(of: upstream).trouble == failure.description)
         #expect(await ask(pool, "good") == nil)
-        #expect(pool.health.map(\.state) == [.up])
+        #expect(pool.health(of: upstream).state == .up)
     }
 
     @Test func storageResponseDoesNotMarkUpstreamHealthy() async throws {
@@ -113,12 +113,12 @@ import Upstream
         request.redirectedFrom = upstream.base.origin
         _ = try await pool.get(request, from: upstream)
         #expect(await ask(pool, "a") == failure)
-        try await waitUntil { pool.isBackingOff(upstream) }
+        try await waitUntil { pool.health(of: upstream).state.isDown }
     }
 
     @Test func requestDuringBackoffWaitsForRecovery() async throws {
         let probes = Tally()
-        // The first probe opens the circuit breaker. The waiting request triggers the others: the second
+        // The first probe begins the outage. The waiting request triggers the others: the second
         // fails, and the third succeeds after another backoff.
         let pool = pool(initialBackoff: .milliseconds(20)) { path in
             if path == "/" { probes.add() }
@@ -126,7 +126,7 @@ import Upstream
             return .unreachable(upstream: "proxy.test", reason: "connection refused")
         }
         _ = await ask(pool, "a")
-        try await waitUntil { pool.isBackingOff(upstream) }
+        try await waitUntil { pool.health(of: upstream).state.isDown }
         #expect(await ask(pool, "b", waits: true) == nil)
         #expect(probes.value == 3)
     }
@@ -141,7 +141,7 @@ import Upstream
             return .unreachable(upstream: "proxy.test", reason: "connection refused")
         }
         _ = await ask(pool, "a")
-        try await waitUntil { pool.isBackingOff(upstream) }
+        try await waitUntil { pool.health(of: upstream).state.isDown }
         let waiting = Task { await ask(pool, "b", waits: true) }
         try await waitUntil { probes.value > 1 }
         waiting.cancel()

@@ -3,6 +3,7 @@ import Glibc
 import GoModule
 import Logging
 import NIOCore
+import PullThrough
 import Support
 import Synchronization
 import Upstream
@@ -30,8 +31,6 @@ package final class GitModules: UpstreamTransport {
         }
     }
 
-    /// How long to wait for the server if the existing clone can serve the request.
-    private static let refreshTimeout = Duration.seconds(10)
     /// How long an unreachable server is not retried.
     private static let backOffFor = Duration.seconds(5)
 
@@ -40,6 +39,7 @@ package final class GitModules: UpstreamTransport {
     private let program: GitProgram
     private let clones: GitClones
     private let discovery: GitDiscovery
+    private let health: GitServers
     private let backingOff = UnreachableHosts()
     private let outcomes = Mutex<[String: String?]>([:])
     private let serverNames = Mutex(ExpiringCache<ModulePath, String>(limit: 1024))
@@ -51,6 +51,7 @@ package final class GitModules: UpstreamTransport {
         mkdir(configuration.folder, 0o700)
         var connection = configuration.connection
         connection.prepare(in: configuration.folder)
+        health = GitServers(http: http, logger: logger)
         program = GitProgram(connection: connection)
         clones = GitClones(
             folder: configuration.folder, capacity: configuration.capacity, program: program, logger: logger)
@@ -214,8 +215,11 @@ package final class GitModules: UpstreamTransport {
         }
         do throws(GitFailure) {
             let timeout =
-                known == nil ? configuration.timeout : min(configuration.timeout, Self.refreshTimeout)
-            let refs = try await clone.refs(asOf: .now, pace: pace, within: timeout)
+                known == nil ? configuration.timeout : min(configuration.timeout, NamePlan.waitLimit)
+            let fetch: @Sendable () async throws(GitFailure) -> GitRefs = { () throws(GitFailure) in
+                try await clone.refs(asOf: .now, pace: pace, within: timeout)
+            }
+            let refs = known == nil ? try await fetch() : try await health.unlessSilent(clone.remote, fetch)
             note(nil, of: clone.remote)
             backingOff.noteSuccess(of: host)
             if refs != known { await clones.trim(keeping: clone) }

@@ -91,7 +91,7 @@ final class ConnectionMonitor: ChannelDuplexHandler {
         resizeSocketBuffer(of: channel)
         guard let request else { return }
         guard let idleSince else {
-            request.connection?.accept()
+            request.connection?.accept(isNew: true)
             return
         }
         if let attempt = request.connection {

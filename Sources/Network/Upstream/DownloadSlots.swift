@@ -57,7 +57,7 @@ package final class DownloadSlots: Sendable {
     private let clock: any MonotonicClock
     private let locations = Mutex<[UpstreamOrigin: Location]>([:])
 
-    init(_ limits: Limits, clock: any MonotonicClock = ContinuousClock()) {
+    init(_ limits: Limits, clock: any MonotonicClock) {
         self.limits = limits
         self.clock = clock
     }

@@ -235,7 +235,9 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             request, credentials, to: url, isOwn: isOwn, as: configuration.userAgent, tls: tls)
         if let server = configuration.pinnedServer { message.url = server.location(of: url).description }
         var way = proxied.proxyClient(to: url.origin)
-        if let way, let attempt = request.connection, !connections.isSlow(url.origin) {
+        if let way, let attempt = request.connection, request.failsFast || request.isProbe,
+            !connections.isSlow(url.origin)
+        {
             // A request that fails fast needs the rest of its time for the direct connection.
             attempt.begin(timeout: configuration.connectTimeout)
             await proxied.checkPresence(

@@ -98,7 +98,7 @@ public enum UpstreamFailure: Error, Sendable, Equatable, CustomStringConvertible
 
     case unreachable(upstream: String, reason: String)
     case timeout(upstream: String, phase: Phase, after: Duration)
-    /// The request was not sent, because earlier failures opened the circuit breaker.
+    /// The request was not sent, because the upstream is down.
     /// - silence: How long the upstream has been completely unresponsive, if that is the cause.
     case backingOff(upstream: String, retryIn: Duration, cause: String? = nil, silence: Duration? = nil)
     case refused(UpstreamErrorResponse)
@@ -138,8 +138,8 @@ public enum UpstreamFailure: Error, Sendable, Equatable, CustomStringConvertible
         }
     }
 
-    /// Whether the failure is typical of an upstream that is down, possibly behind a gateway. The circuit
-    /// breaker then sends a probe.
+    /// Whether the failure is typical of an upstream that is down, possibly behind a gateway. A probe then
+    /// follows.
     var mayBeOutage: Bool {
         switch self {
         case .unreachable, .timeout, .cutShort, .unusable: true

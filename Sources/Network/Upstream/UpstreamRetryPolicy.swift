@@ -11,11 +11,13 @@ public struct UpstreamRetryPolicy: Sendable, Equatable {
     /// How long a request waits for an unreachable upstream, counted from its start. Once the outage has
     /// lasted this long, a request waits only for the next probe.
     public var outage: Duration = .seconds(5)
-    /// How long a request that has a fallback waits before the upstream's reachability is checked. It is also
-    /// the shortest time after which an upstream is presumed silent.
+    /// How long requests fail at once after the first failed probe. Each further one doubles it, up to the maximum.
+    package var initialBackoff: Duration = .seconds(1)
+    package var maximumBackoff: Duration = .seconds(2)
+    /// The shortest time after which an upstream is presumed silent.
     package var quiet: Duration = .seconds(1)
-    /// How long that check waits for its probe: a few round trips on a slow link. It also stands in for the
-    /// round trips of an upstream that has not responded yet.
+    /// The longest such time, unless connections are known to need more, and that of an upstream which has not
+    /// responded yet. A server that has accepted the request gets the sum of both.
     package var signOfLife: Duration = .milliseconds(2500)
 
     public init() {}
@@ -77,7 +79,7 @@ extension UpstreamErrorResponse {
 extension UpstreamPool {
     /// Tries the upstreams in order until one succeeds, retrying transient failures.
     /// - Parameters:
-    ///   - mayWait: Whether to wait for upstreams whose circuit breaker is open after all others have failed.
+    ///   - mayWait: Whether to wait for upstreams that are down after all others have failed.
     ///   - ask: Sends the request. It receives the deadline for that wait.
     /// - Returns: The first successful result and the index of its upstream.
     package func first<Success>(
@@ -101,18 +103,18 @@ extension UpstreamPool {
         }
     }
 
-    /// The deadline until which a request that starts now waits for an open circuit breaker.
-    package var restDeadline: ContinuousClock.Instant { .now + retryPolicy.outage }
+    /// The deadline until which a request that starts now waits for the end of an outage.
+    package var restDeadline: ContinuousClock.Instant { clock.now + retryPolicy.outage }
 
     /// Runs `ask`, retrying transient failures.
     package func withRetries<Success>(
         _ ask: () async throws(UpstreamFailure) -> Success
     ) async throws(UpstreamFailure) -> Success {
-        var retries = Retries(retryPolicy, now: .now)
+        var retries = Retries(retryPolicy, now: clock.now)
         while true {
             do throws(UpstreamFailure) { return try await ask() } catch {
-                guard let pause = retries.pause(after: error, now: .now) else { throw error }
-                do { try await Task.sleep(for: pause) } catch { throw .cancelled }
+                guard let pause = retries.pause(after: error, now: clock.now) else { throw error }
+                do { try await clock.sleep(for: pause) } catch { throw .cancelled }
             }
         }
     }

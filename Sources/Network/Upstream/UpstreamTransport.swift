@@ -76,13 +76,13 @@ public struct UpstreamRequest: Sendable {
     package var needsCurrent = false
     /// Whether the request is a health probe, which uses a short timeout.
     package var isProbe = false
-    /// How long a request with no alternative source waits for an open circuit breaker. If nil, it fails
+    /// How long a request with no alternative source waits for the end of an outage. If nil, it fails
     /// immediately.
     public var restDeadline: ContinuousClock.Instant?
     /// Whether the client has another source, and so should not wait for an upstream that accepts no connections.
     package var failsFast = false
     /// Learns when the server of `url` has accepted a connection.
-    var connection: ConnectionAttempt?
+    package var connection: ConnectionAttempt?
     /// The stream that throttles the response, or nil if it is not throttled.
     package var bandwidth: ThrottledStream?
 
@@ -186,6 +186,8 @@ public protocol UpstreamTransport: Sendable {
     func isReceiving(from origin: UpstreamOrigin) -> Bool
     /// Returns an address of `origin`, or nil if it has none or is reached through a proxy.
     func directAddress(of origin: UpstreamOrigin) async -> NetworkAddress?
+    /// Returns whether the address accepts a TCP connection within five seconds. Nothing is sent on it.
+    func answersHandshake(at address: NetworkAddress, port: Int) async -> Bool
 }
 
 extension UpstreamTransport {

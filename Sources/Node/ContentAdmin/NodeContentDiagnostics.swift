@@ -138,10 +138,8 @@ package struct NodeContentDiagnostics: ContentDiagnostics {
     private func states(of upstreams: [Upstream]) -> [ContentExplanation.Source] {
         let health = pool.health
         return upstreams.map { upstream in
-            let known = health.first { $0.upstream == upstream.name }
-            let state =
-                known.map { $0.state == .up ? "up" : "down: \($0.lastFailure ?? "no response")" }
-                ?? "not asked yet"
+            let known = health.first { $0.upstream == upstream.name }?.health
+            let state = known?.trouble.map { "down: \($0)" } ?? (known?.state == .up ? "up" : "not asked yet")
             return ContentExplanation.Source(name: upstream.name, state: state)
         }
     }

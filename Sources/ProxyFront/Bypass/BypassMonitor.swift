@@ -44,7 +44,7 @@ package final class BypassMonitor: Sendable {
     }
 
     /// Whether `edgenode clients update` should run, to try the clients' own routes.
-    package var hasSuspects: Bool { !ledger.value.suspects(at: .now).isEmpty }
+    package var hasSuspects: Bool { !ledger.value.suspects(at: probe.clock.now).isEmpty }
 
     /// The causes by the names of the upstreams that answer, but from which the node cannot download.
     package var downloadFailures: [String: String] {
@@ -57,13 +57,14 @@ package final class BypassMonitor: Sendable {
     /// Sends the probes that are due and sets the problems, until the task is cancelled.
     package func run() async {
         while !Task.isCancelled {
-            let due = ledger.update { $0.dueProbes(at: .now) }
+            let due = ledger.update { $0.dueProbes(at: probe.clock.now) }
             note(await probe.reach(due, within: Self.probeTimeout), of: due)
             let seen = ledger.value
             guard !Task.isCancelled else { return }
             logger.problems.set(BypassLedger.problems(for: seen.findings), for: Self.problemSource)
             let next = seen.nextEvent
-            _ = try? await ledger.wait(within: next.map { $0 - .now }) { present in
+            _ = try? await ledger.wait(within: next.map { $0 - probe.clock.now }, clock: probe.clock) {
+                present in
                 let isSooner = present.nextEvent.map { event in next.map { event < $0 } ?? true } ?? false
                 return isSooner || present.findings != seen.findings
             }
@@ -72,7 +73,7 @@ package final class BypassMonitor: Sendable {
 
     package func answer(_ query: Query) async -> Reply {
         guard !query.sources.isEmpty else {
-            return Reply(suspects: ledger.update { $0.takeSuspects(at: .now) })
+            return Reply(suspects: ledger.update { $0.takeSuspects(at: probe.clock.now) })
         }
         let results = await probe.reach(query.sources, within: .milliseconds(query.timeoutMilliseconds))
         note(results, of: Array(results.keys), advice: query.advice ?? [:])
@@ -91,7 +92,7 @@ package final class BypassMonitor: Sendable {
         ledger.update { ledger in
             for source in sources {
                 let failure = results[source]?.state == .unreachable ? results[source]?.reason : nil
-                ledger.noteProbe(of: source, failure: failure, advice: advice[source], at: .now)
+                ledger.noteProbe(of: source, failure: failure, advice: advice[source], at: probe.clock.now)
             }
         }
     }
@@ -108,7 +109,8 @@ package final class BypassMonitor: Sendable {
             let isRefusal = RedirectPolicy.isCause(ofMessage: cause)
             ledger.update {
                 $0.noteFailure(
-                    of: pull, cause: cause, isRefusal: isRefusal, isLocal: request.isLoopback, at: .now)
+                    of: pull, cause: cause, isRefusal: isRefusal, isLocal: request.isLoopback,
+                    at: probe.clock.now)
             }
         } else if response.servedFrom == .upstream, !ledger.value.isEmpty, let pull = pull(of: request) {
             ledger.update { $0.noteFetch(of: pull) }
@@ -118,7 +120,7 @@ package final class BypassMonitor: Sendable {
     /// Notes that the registry has served a tunnel's request, to which the node has given `response`.
     func noteFallback(after response: Response, to request: Request) {
         guard response.isUnavailable, let pull = pull(of: request) else { return }
-        ledger.update { $0.noteFallback(for: pull.source, at: .now) }
+        ledger.update { $0.noteFallback(for: pull.source, at: probe.clock.now) }
     }
 
     /// Returns nil for a registry that the node does not list, because clients can invent such names.

@@ -5,7 +5,7 @@ import Support
 import Upstream
 
 /// Finds out whether the node reaches its upstreams, with one request to each that costs no quota. A parent is asked to
-/// do the same. The requests change neither the circuit breakers nor the metrics.
+/// do the same. The requests change neither the `UpstreamHealth` nor the metrics.
 package struct UpstreamProbe: Sendable {
     package static let path = "/api/v1/upstreams"
     package static let timeoutLimit = Duration.seconds(15)
@@ -18,16 +18,18 @@ package struct UpstreamProbe: Sendable {
     private let modules: UpstreamList
     private let parents: [Upstream]
     private let transport: any UpstreamTransport
+    let clock: any MonotonicClock
 
     package init(
         directory: RegistryDirectory, registries: RegistryClient, modules: UpstreamList, parents: [Upstream],
-        transport: any UpstreamTransport
+        pool: UpstreamPool
     ) {
         self.directory = directory
         self.registries = registries
         self.modules = modules
         self.parents = parents
-        self.transport = transport
+        transport = pool.transport
+        clock = pool.clock
     }
 
     /// Returns the results by source. Sources that the node does not serve are left out.
@@ -44,7 +46,7 @@ package struct UpstreamProbe: Sendable {
                 candidates[source] = Array(upstreams.prefix(last + 1))
             }
         }
-        let deadline = ContinuousClock.now + min(timeout, Self.timeoutLimit)
+        let deadline = clock.now + min(timeout, Self.timeoutLimit)
         return results.merging(await reach(candidates, until: deadline)) { $1 }
     }
 
@@ -113,7 +115,7 @@ package struct UpstreamProbe: Sendable {
         var isUnverified = false
         var told: [String: UpstreamReach] = [:]
         var others = UpstreamReach(.unreachable, reason: "\(name) does not answer")
-        switch try? await answer.value(until: deadline) {
+        switch try? await answer.value(until: deadline, clock: clock) {
         case .success(let results) where upstream.isParent:
             told = results.mapValues { result in
                 UpstreamReach(result.state, reason: result.reason.map { "\(name) says: \($0.prefix(400))" })
@@ -153,7 +155,7 @@ package struct UpstreamProbe: Sendable {
     private func askParent(_ parent: Upstream, about sources: [String], _ deadline: ContinuousClock.Instant)
         async throws(UpstreamFailure) -> [String: UpstreamReach]
     {
-        let milliseconds = Int((deadline - .now - Self.hopTime) / .milliseconds(1))
+        let milliseconds = Int((deadline - clock.now - Self.hopTime) / .milliseconds(1))
         guard milliseconds > 0 else { return [:] }
         let location = parent.base.appending(Self.path)
         let query = "timeout=\(milliseconds)&sources=\(sources.joined(separator: ","))"

@@ -10,11 +10,11 @@ final class DependableLists: Sendable {
 
     private let digests = Mutex(ExpiringCache<ReferenceName, Digest>(limit: 4096))
 
-    func contains(_ list: Reference) -> Bool {
-        digests.withLock { $0.value(for: list.name, now: .now) } == list.digest
+    func contains(_ list: Reference, now: ContinuousClock.Instant) -> Bool {
+        digests.withLock { $0.value(for: list.name, now: now) } == list.digest
     }
 
-    func insert(_ list: Reference) {
-        digests.withLock { $0.set(list.digest, for: list.name, until: .now + Self.lifetime) }
+    func insert(_ list: Reference, now: ContinuousClock.Instant) {
+        digests.withLock { $0.set(list.digest, for: list.name, until: now + Self.lifetime) }
     }
 }

@@ -1,6 +1,7 @@
 import FeatureSettings
 import GoGit
 import GoModule
+import PullThrough
 import Routing
 import Support
 import Upstream
@@ -34,9 +35,8 @@ public struct GoModuleConfiguration: Sendable {
     public var gitFreshFor: Duration?
     /// The timeout for the start of a module proxy's response, or nil for the general upstream timeout.
     public var responseTimeout: Duration?
-    /// How long a client waits for the upstream if the cached response is older than ten times its freshness
-    /// lifetime.
-    public var refreshTimeout: Duration = .seconds(2)
+    /// The longest that a client waits for the upstream to revalidate a cached response.
+    public var refreshTimeout: Duration = NamePlan.waitLimit
     /// How long a "not found" response from the upstream is cached.
     public var missFor: Duration = .seconds(60)
     /// The minimum for `missFor`, used if the upstream responded quickly. If nil, `missFor` always applies.

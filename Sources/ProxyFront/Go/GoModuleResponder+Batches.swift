@@ -37,7 +37,7 @@ extension GoModuleResponder {
     }
 
     private func entries(for requests: [Request]) async -> [BatchEntry] {
-        let deadline = ContinuousClock.now + Self.batchTimeout
+        let deadline = sources.pool.clock.now + Self.batchTimeout
         let results = requests.map { request -> OneShot<[BatchEntry]> in
             let result = OneShot<[BatchEntry]>()
             RequestChain.detached {
@@ -51,7 +51,7 @@ extension GoModuleResponder {
         var entries: [BatchEntry] = []
         var room = ModuleBatch.sizeLimit
         for result in results {
-            let ready = try? await result.value(until: deadline)
+            let ready = try? await result.value(until: deadline, clock: sources.pool.clock)
             for entry in ready ?? [] where entry.file.encodedSize < room {
                 entries.append(entry)
                 room -= entry.file.encodedSize
@@ -67,9 +67,11 @@ extension GoModuleResponder {
         guard !request.forbidsFetching else { return await fileAndLookup(request) }
         let limit = sources.readAheadLimit
         let entries = try? await limit.downloads.withPermit { () async -> [BatchEntry] in
-            guard .now < deadline else { return [] }
+            guard sources.pool.clock.now < deadline else { return [] }
             var request = request
-            if limit.isSuspended { request.headers["Disable-Module-Fetch"] = "true" }
+            if limit.isSuspended(now: sources.pool.clock.now) {
+                request.headers["Disable-Module-Fetch"] = "true"
+            }
             return await fileAndLookup(request)
         }
         return entries ?? []

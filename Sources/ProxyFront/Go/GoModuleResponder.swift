@@ -61,7 +61,7 @@ public final class GoModuleResponder: Responder {
         self.audit = audit
         self.logger = logger
         self.sumDatabases = sumDatabases
-        self.deltas = deltas.map { ZipDeltaEndpoint(sender: $0.sender, store: coordinator.store) }
+        self.deltas = deltas.map { ZipDeltaEndpoint(sender: $0.sender, coordinator: coordinator) }
         openFiles = PublicFileCache(configuration, access, policy)
         let check = SumCheck(
             authority: sumAuthority, pins: PinnedSums(store: coordinator.store, clock: coordinator.clock),
@@ -142,7 +142,7 @@ public final class GoModuleResponder: Responder {
             logger.error("failed to pin module metadata: \(error)")
         }
         await unverified.load()
-        await PeriodicTask.run(every: configuration.recheckEvery) {
+        await PeriodicTask.run(every: configuration.recheckEvery, clock: sources.pool.clock) {
             if unverified.count > 0 { await unverified.recheck() }
         }
     }
@@ -250,7 +250,8 @@ public final class GoModuleResponder: Responder {
     func answer(_ target: GoTarget, _ request: Request, _ admission: Admission) -> Answer {
         let resource = target.resource
         guard let (reference, object) = coordinator.hotReference(resource.name, for: request), let object,
-            !resource.namesVersions || sources.dependableLists.contains(reference),
+            !resource.namesVersions
+                || sources.dependableLists.contains(reference, now: sources.pool.clock.now),
             sources.isFresh(resource, reference),
             resource.isImmutable || !request.wantsRenewal,
             admission.includes(reference.access) || !review.isSuspect(reference),
@@ -348,7 +349,7 @@ public final class GoModuleResponder: Responder {
         }
         var isRefresh = request.wantsRenewal
         if let cached, !isRefresh, !request.forbidsFetching {
-            isRefresh = await file.mayOfferUnavailableVersion(cached, within: configuration.refreshTimeout)
+            isRefresh = await file.mayOfferUnavailableVersion(cached)
         }
         switch await names.answer(
             file, cached: cached, mayAsk: !request.forbidsFetching, isRefresh: isRefresh)

@@ -15,8 +15,8 @@ final class ModuleBatchClient: Sendable {
     /// Returns the first upstream of a module if it is a reachable parent that may send batches.
     func parent(for module: ModulePath) -> Upstream? {
         let upstreams = sources.upstreams.asked(for: module).list.upstreams
-        guard let first = upstreams.first, first.isParent, sources.pool.outage(of: first) == nil,
-            olderParents.value.value(for: first, now: .now) == nil
+        guard let first = upstreams.first, first.isParent, !sources.pool.health(of: first).state.isDown,
+            olderParents.value.value(for: first, now: sources.pool.clock.now) == nil
         else { return nil }
         return first
     }
@@ -69,7 +69,7 @@ final class ModuleBatchClient: Sendable {
         request.keptFrom = sources.upstreams.forPrivate.keptFrom.subtracting([parent.base.origin])
         guard let (metadata, bytes) = try? await sources.pool.whole(request, from: parent) else { return nil }
         if metadata.contentType == ModuleBatch.contentType { return try? ModuleBatch.parse(bytes) }
-        olderParents.update { $0.set(true, for: parent, until: .now + Self.retryInterval) }
+        olderParents.update { $0.set(true, for: parent, until: sources.pool.clock.now + Self.retryInterval) }
         return nil
     }
 }

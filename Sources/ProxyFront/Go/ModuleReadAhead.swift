@@ -63,7 +63,7 @@ final class ModuleReadAhead: Sendable {
 
     /// Records a cache miss, and returns whether enough modules have missed for read-ahead to pay.
     func noteMiss(_ resource: GoResource) -> Bool {
-        let now = ContinuousClock.now
+        let now = sources.pool.clock.now
         return state.withLock { state in
             if state.requestedModules.value(for: resource.module, now: now) == nil {
                 state.misses.append(now)
@@ -77,7 +77,7 @@ final class ModuleReadAhead: Sendable {
 
     /// Queues files that the client is allowed to read.
     func add(_ candidates: [Candidate]) {
-        let now = ContinuousClock.now
+        let now = sources.pool.clock.now
         let newWorkers = state.withLock { state in
             for (name, entry) in state.entries where entry.expiry <= now { state.entries[name] = nil }
             var guesses = state.entries.values.count { $0.candidate.isGuess }
@@ -104,7 +104,8 @@ final class ModuleReadAhead: Sendable {
 
     /// Returns the response for a file, waiting for it if it is on its way. Nil if the caller must download the file.
     func take(_ name: ReferenceName) async -> ModuleDownload? {
-        guard let entry = state.withLock({ $0.entries.removeValue(forKey: name) }), entry.expiry > .now,
+        guard let entry = state.withLock({ $0.entries.removeValue(forKey: name) }),
+            entry.expiry > sources.pool.clock.now,
             let download = try? await entry.download?.value()
         else { return nil }
         sources.coordinator.metrics.readAheadUsed.add(download.response.bytes.count)
@@ -147,7 +148,9 @@ final class ModuleReadAhead: Sendable {
     private func lookUp(_ module: ModuleIdentity?) async {
         guard let module, sources.check.hasDatabase(module.path) else { return }
         _ = try? await lookups.withPermit {
-            if !sources.readAheadLimit.isSuspended { _ = await sources.check.authority.lookup(module) }
+            if !sources.readAheadLimit.isSuspended(now: sources.pool.clock.now) {
+                _ = await sources.check.authority.lookup(module)
+            }
         }
     }
 
@@ -179,9 +182,10 @@ final class ModuleReadAhead: Sendable {
 
     /// Returns whether a file would have to come from an upstream, and that upstream responds.
     private func isMissing(_ resource: GoResource) async -> Bool {
-        guard !sources.readAheadLimit.isSuspended else { return false }
+        guard !sources.readAheadLimit.isSuspended(now: sources.pool.clock.now) else { return false }
         let upstreams = sources.authoritativeUpstreams(about: resource.module)
-        guard sources.outage(for: resource.module) == nil, !upstreams.contains(where: sources.pool.isSilent),
+        guard sources.outage(for: resource.module) == nil,
+            !upstreams.contains(where: { sources.pool.health(of: $0).state.isSilent }),
             (try? await sources.coordinator.store.peekReference(resource.name)) == nil
         else { return false }
         guard let peers = sources.coordinator.peers, let ask = await sources.peerRequest(for: resource) else {

@@ -30,7 +30,7 @@ extension ModuleSources {
         let locations = asked.list.fallbacks
         let (answer, index) = try await pool.first(of: locations, mayWait: mayWait) {
             upstream, deadline throws(UpstreamFailure) in
-            if demand != .requested, readAheadLimit.isSuspended { throw .cancelled }
+            if demand != .requested, readAheadLimit.isSuspended(now: pool.clock.now) { throw .cancelled }
             var request = UpstreamRequest(upstream.base.appending(resource.path), limit: limit)
             request.keptFrom = asked.keptFrom
             request.failsFast = true
@@ -42,7 +42,7 @@ extension ModuleSources {
                     reading: try await pool.get(request, from: upstream), limit: limit)
             } catch {
                 guard case .refused(let refusal) = error, refusal.status == 429 else { throw error }
-                readAheadLimit.suspend()
+                readAheadLimit.suspend(now: pool.clock.now)
                 // A client that waits for a file which is read ahead then sends its own request at once.
                 throw demand == .requested ? error : .cancelled
             }

@@ -57,27 +57,27 @@ package struct ModuleSources: Sendable {
         return resource.kind == .info ? queriesFreshFor : freshFor
     }
 
-    /// Returns how long the authoritative upstreams of a module have been in backoff, or nil if any is still
+    /// Returns how long the authoritative upstreams of a module have been down, or nil if any is still
     /// queried.
     func outage(for module: ModulePath) -> Duration? {
         var shortest = Duration.seconds(Int64.max)
         for upstream in authoritativeUpstreams(about: module) {
-            guard let outage = pool.outage(of: upstream) else { return nil }
-            shortest = min(shortest, outage)
+            guard let start = pool.health(of: upstream).outageStart else { return nil }
+            shortest = min(shortest, pool.clock.now - start)
         }
         return shortest
     }
 
     /// Returns whether the latest evidence shows that the authoritative upstreams of a module are down.
     func isDown(for module: ModulePath) -> Bool {
-        authoritativeUpstreams(about: module).allSatisfy(pool.seemsDown)
+        authoritativeUpstreams(about: module).allSatisfy { pool.health(of: $0).state.isFailing }
     }
 
     /// Probes the authoritative upstreams of a module, and returns whether any of them responds.
-    func responds(about module: ModulePath, within limit: Duration) async -> Bool {
+    func responds(about module: ModulePath) async -> Bool {
         await withTaskGroup(of: Bool.self) { [pool] group in
             for upstream in authoritativeUpstreams(about: module) {
-                group.addTask { await pool.responds(upstream, within: limit) }
+                group.addTask { await pool.responds(upstream) }
             }
             defer { group.cancelAll() }
             return await group.contains(true)
@@ -89,7 +89,7 @@ package struct ModuleSources: Sendable {
         let known = upstreams.forPublic.list.upstreams + upstreams.forPrivate.list.upstreams
         coordinator.outages.observe(for: "go") { [pool] name in
             for upstream in known where upstream.name == name {
-                pool.presumeSilent(upstream, after: ZoneOutages.noticeDelay)
+                pool.doubt(upstream, for: ZoneOutages.noticeDelay)
             }
         }
     }

@@ -31,7 +31,9 @@ final class NextSource: Sendable {
         if isOutage || response.servedFrom == .upstream, let connection = request.ownConnection,
             let module = resource.identity, sources.check.hasDatabase(module.path)
         {
-            downloads.withLock { $0.set(module, for: connection, until: .now + Self.downloadLifetime) }
+            downloads.withLock {
+                $0.set(module, for: connection, until: sources.pool.clock.now + Self.downloadLifetime)
+            }
         }
         // go takes "not found" from its last source for "no newer version", so only the files of a version get it.
         guard isOutage, resource.isImmutable, isForPublicProxy(resource.module),
@@ -71,7 +73,7 @@ final class NextSource: Sendable {
     private func takeDownload(on connection: SocketAddress) -> ModuleIdentity? {
         downloads.withLock { downloads in
             defer { downloads.remove(connection) }
-            return downloads.value(for: connection, now: .now)
+            return downloads.value(for: connection, now: sources.pool.clock.now)
         }
     }
 

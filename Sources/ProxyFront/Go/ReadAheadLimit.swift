@@ -11,8 +11,10 @@ final class ReadAheadLimit: Sendable {
     let downloads = AsyncSemaphore(concurrency)
     private let suspendedUntil = Mutex<ContinuousClock.Instant?>(nil)
 
-    /// Whether an upstream has recently answered any request with 429.
-    var isSuspended: Bool { suspendedUntil.withLock { $0.map { .now < $0 } ?? false } }
+    /// Returns whether an upstream has recently answered any request with 429.
+    func isSuspended(now: ContinuousClock.Instant) -> Bool {
+        suspendedUntil.withLock { $0.map { now < $0 } ?? false }
+    }
 
-    func suspend() { suspendedUntil.withLock { $0 = .now + Self.suspension } }
+    func suspend(now: ContinuousClock.Instant) { suspendedUntil.withLock { $0 = now + Self.suspension } }
 }

@@ -13,16 +13,16 @@ extension RequestedFile {
     ///
     /// go takes the newest listed version and never falls back to an older one. If an outage has begun unnoticed, it
     /// would fail although the zone has a version that works.
-    func mayOfferUnavailableVersion(_ cached: NamedContent, within limit: Duration) async -> Bool {
+    func mayOfferUnavailableVersion(_ cached: NamedContent) async -> Bool {
         let coordinator = sources.coordinator
         guard resource.namesVersions, sources.isFresh(resource, cached.reference) else { return false }
         guard !sources.upstreams.isFromGit(resource.module), await dependsOnUpstream(cached) else {
-            sources.dependableLists.insert(cached.reference)
+            sources.dependableLists.insert(cached.reference, now: sources.pool.clock.now)
             return false
         }
         // A parent responds even if its own upstream is down.
         if sources.authoritativeUpstreams(about: resource.module).contains(where: \.isParent) { return true }
-        if await sources.responds(about: resource.module, within: limit) { return false }
+        if await sources.responds(about: resource.module) { return false }
         if isSilent { coordinator.outages.announce(upstream, to: coordinator.peers) }
         return true
     }

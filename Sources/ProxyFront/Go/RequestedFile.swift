@@ -35,21 +35,12 @@ struct RequestedFile: NamedResource {
     /// A shorter outage may be just a restart.
     var isLongUnreachable: Bool { outage.map { $0 > .seconds(2) } ?? false }
 
-    var isSilent: Bool {
-        let pool = sources.pool
-        return sources.authoritativeUpstreams(about: resource.module).allSatisfy {
-            pool.isPresumedSilent($0) || pool.isSilent($0) && !pool.isBackingOff($0)
-        }
-    }
+    private var servers: [Upstream] { sources.authoritativeUpstreams(about: resource.module) }
+    var isSilent: Bool { sources.pool.areSilent(servers) }
+    var lastRecovery: ContinuousClock.Instant? { sources.pool.lastRecovery(of: servers) }
 
-    func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
-        await withTaskGroup(of: Bool.self) { [pool = sources.pool] group in
-            for upstream in sources.authoritativeUpstreams(about: resource.module) {
-                group.addTask { await pool.fallsSilent(upstream, since: start, within: limit) }
-            }
-            defer { group.cancelAll() }
-            return await group.allSatisfy { $0 }
-        }
+    func waitForSilence(since start: ContinuousClock.Instant) async throws {
+        try await sources.pool.waitForSilence(of: servers, since: start)
     }
 
     private var outage: Duration? { sources.outage(for: resource.module) }
@@ -91,12 +82,11 @@ struct RequestedFile: NamedResource {
     /// Throws during a known outage, unless a probe shows that it has ended.
     private func failIfDown() async throws(UpstreamFailure) {
         // The request itself is the faster probe of an upstream that accepts no connections.
-        guard isUnreachable,
-            !sources.authoritativeUpstreams(about: resource.module).allSatisfy(
-                sources.pool.refusesConnections),
-            await !sources.responds(about: resource.module, within: sources.pool.retryPolicy.outage)
+        let health = servers.map(sources.pool.health)
+        guard isUnreachable, !health.allSatisfy(\.refusesConnections),
+            await !sources.responds(about: resource.module)
         else { return }
-        let cause = sources.pool.health.first { $0.upstream == upstream }?.lastFailure
+        let cause = servers.first.flatMap { sources.pool.health(of: $0).failure?.cause.description }
         throw .backingOff(upstream: upstream, retryIn: .seconds(1), cause: cause)
     }
 

@@ -136,7 +136,7 @@ final class VisibilityReview: Sendable {
         guard reference.access == .private, let reviewed = reviewed.withLock({ $0 }),
             reference.learned < reviewed, isOfLogin(reference)
         else { return false }
-        return hidden.withLock { $0.value(for: reference.name, now: .now) } == nil
+        return hidden.withLock { $0.value(for: reference.name, now: pool.clock.now) } == nil
     }
 
     /// Requests a suspect file anonymously from its upstream, or from any upstream if it came from peers.
@@ -160,7 +160,9 @@ final class VisibilityReview: Sendable {
                 if !error.isNotFound, ![401, 403].contains(error.status) { isRefused = false }
             }
         }
-        if isRefused { hidden.withLock { $0.set(true, for: reference.name, until: .now + Self.hiddenFor) } }
+        if isRefused {
+            hidden.withLock { $0.set(true, for: reference.name, until: pool.clock.now + Self.hiddenFor) }
+        }
         return nil
     }
 

@@ -19,11 +19,16 @@ final class ZipDeltaEndpoint: Sendable {
 
     private let sender: DeltaSender
     private let store: ChunkStore
+    private let clock: any MonotonicClock
     /// Keep downloads running between two requests. Each yields whether its zip was stored.
     private let downloads = SingleFlight<ReferenceName, Bool>()
     private let baseWaits = Mutex(ExpiringCache<ReferenceName, ContinuousClock.Instant>(limit: 256))
 
-    init(sender: DeltaSender, store: ChunkStore) { (self.sender, self.store) = (sender, store) }
+    init(sender: DeltaSender, coordinator: FetchCoordinator) {
+        self.sender = sender
+        store = coordinator.store
+        clock = coordinator.monotonicClock
+    }
 
     func answer(
         _ route: ZipDeltaRoute, about zip: ModuleFile, for requester: DeltaRequester, _ open: @escaping Lookup
@@ -101,10 +106,10 @@ final class ZipDeltaEndpoint: Sendable {
             guard fetches else { return .unavailable }
             let deadline =
                 waitStart(for: zip) + (poll.prefersChunks ? Self.briefBaseTimeout : Self.baseTimeout)
-            guard .now < deadline else { return .unavailable }
-            let timeout = min(deadline - .now, StatusPoll.briefHold)
+            guard clock.now < deadline else { return .unavailable }
+            let timeout = min(deadline - clock.now, StatusPoll.briefHold)
             guard let isStored = await follow(zip, within: timeout, { try? await open(zip) }) else {
-                return .now < deadline ? .fetching : .unavailable
+                return clock.now < deadline ? .fetching : .unavailable
             }
             guard isStored else { return .unavailable }
         }
@@ -113,9 +118,9 @@ final class ZipDeltaEndpoint: Sendable {
 
     private func waitStart(for base: ModuleFile) -> ContinuousClock.Instant {
         baseWaits.withLock { waits in
-            if let start = waits.value(for: base.name, now: .now) { return start }
-            waits.set(.now, for: base.name, until: .now + Self.baseTimeout * 3)
-            return .now
+            if let start = waits.value(for: base.name, now: clock.now) { return start }
+            waits.set(clock.now, for: base.name, until: clock.now + Self.baseTimeout * 3)
+            return clock.now
         }
     }
 
@@ -126,9 +131,9 @@ final class ZipDeltaEndpoint: Sendable {
     ) async
         -> Bool?
     {
-        try? await downloads.run(zip.name, within: timeout) {
+        try? await downloads.value(for: zip.name, within: timeout, clock: clock) {
             (try? await open()?.complete())?.isStored == true
-        }.0
+        }
     }
 }
 

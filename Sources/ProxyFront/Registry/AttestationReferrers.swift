@@ -67,7 +67,8 @@ struct AttestationReferrers: Sendable {
                 result.fulfil(error.kind == .unauthorized || error.kind == .denied ? .refused : .unavailable)
             }
         }
-        return (try? await result.value(within: Self.timeout)) ?? .unavailable
+        let clock = manifestStore.coordinator.monotonicClock
+        return (try? await result.value(until: clock.now + Self.timeout, clock: clock)) ?? .unavailable
     }
 
     /// Returns the referrers that are stored with all of their blobs.

@@ -16,6 +16,7 @@ import Upstream
 final class DeltaEndpoint: Sendable {
     private let sender: DeltaSender
     private let store: ChunkStore
+    private let clock: any MonotonicClock
     private let lookup: ImageLookup
     /// Keep the downloads of layers running between two status requests.
     private let downloads = SingleFlight<Digest, Void>()
@@ -24,8 +25,11 @@ final class DeltaEndpoint: Sendable {
     /// Since when each layer that is stored has been waiting for its base.
     private let baseWaits = Mutex(ExpiringCache<Digest, ContinuousClock.Instant>(limit: 256))
 
-    init(sender: DeltaSender, store: ChunkStore, lookup: ImageLookup) {
-        (self.sender, self.store, self.lookup) = (sender, store, lookup)
+    init(sender: DeltaSender, coordinator: FetchCoordinator, lookup: ImageLookup) {
+        self.sender = sender
+        self.lookup = lookup
+        store = coordinator.store
+        clock = coordinator.monotonicClock
     }
 
     func answer(
@@ -80,7 +84,9 @@ final class DeltaEndpoint: Sendable {
                 if state == .fetching, route.action == .summary, sender.remaining(of: hold) > .zero,
                     !Task.isCancelled
                 {
-                    _ = try? await downloads.run(route.target, within: sender.remaining(of: hold)) {}
+                    _ = try? await downloads.value(
+                        for: route.target, within: sender.remaining(of: hold), clock: clock
+                    ) {}
                     continue
                 }
                 return await sender.answer(aboutChunks: route.action, delta, for: requester, target: state)
@@ -93,15 +99,15 @@ final class DeltaEndpoint: Sendable {
                 guard fetches || isStored else { return .unavailable }
                 let isTimed = !isStored && state == .stored && route.effort == .normal
                 let deadline = isTimed ? await baseDeadline(of: route.target, route.poll) : nil
-                let rest = deadline.map { max(.milliseconds(100), $0 - .now) } ?? StatusPoll.briefHold
+                let rest = deadline.map { max(.milliseconds(100), $0 - clock.now) } ?? StatusPoll.briefHold
                 let timeout = isStored ? .seconds(30) : min(rest, StatusPoll.briefHold)
                 let found = await findBase(base.digest, besides: size, within: timeout) {
                     await StoreUse.unrecorded { try? await open(base) }
                 }
                 guard found == .fetching else { return found }
                 if let deadline {
-                    guard .now < deadline else { return .unavailable }
-                    pause = min(pause, deadline - .now)
+                    guard clock.now < deadline else { return .unavailable }
+                    pause = min(pause, deadline - clock.now)
                 }
                 pending.append(base.digest)
                 return found
@@ -111,7 +117,7 @@ final class DeltaEndpoint: Sendable {
                 for digest in pending {
                     // The wait for a base has a limit of its own, which the next lookup checks.
                     let timeout = min(sender.remaining(of: hold), pause)
-                    _ = try? await downloads.run(digest, within: timeout) {}
+                    _ = try? await downloads.value(for: digest, within: timeout, clock: clock) {}
                 }
             case (.pending(let status), .status): return Self.response(.array(status.encoded), access)
             case (.ready(let readable), .status(let after)):
@@ -143,7 +149,7 @@ final class DeltaEndpoint: Sendable {
             }
             return result.fulfil(follow(digest, base))
         }
-        return (try? await result.value(within: timeout)) ?? .fetching
+        return (try? await result.value(until: clock.now + timeout, clock: clock)) ?? .fetching
     }
 
     /// A base is worth 30 s, and half of the time that the layer itself would take at 10 Mbit/s. If chunks can replace
@@ -152,9 +158,9 @@ final class DeltaEndpoint: Sendable {
         let size = (try? await store.look { try $0.size(of: target) }) ?? 0
         let limit = Duration.seconds(30 + size / 2_500_000)
         let start = baseWaits.withLock { waits in
-            if let start = waits.value(for: target, now: .now) { return start }
-            waits.set(.now, for: target, until: .now + limit + .seconds(60))
-            return .now
+            if let start = waits.value(for: target, now: clock.now) { return start }
+            waits.set(clock.now, for: target, until: clock.now + limit + .seconds(60))
+            return clock.now
         }
         return start + (poll.prefersChunks ? .milliseconds(1000 + size / 12_500) : limit)
     }
@@ -162,11 +168,11 @@ final class DeltaEndpoint: Sendable {
     /// Keeps the download of a layer running until the layer is stored.
     private func follow(_ digest: Digest, _ layer: OpenedContent) -> DeltaSender.Availability {
         guard case .downloading = layer.body else { return .stored }
-        guard unstored.withLock({ $0.value(for: digest, now: .now) == nil }) else { return .unavailable }
+        guard unstored.withLock({ $0.value(for: digest, now: clock.now) == nil }) else { return .unavailable }
         // If the download is already being followed, releasing this subscription leaves the other one.
         downloads.start(digest) { [self] in
             if (try? await layer.complete())?.isStored == true { return }
-            unstored.withLock { $0.set((), for: digest, until: .now + .seconds(30)) }
+            unstored.withLock { $0.set((), for: digest, until: clock.now + .seconds(30)) }
         }
         return .fetching
     }

@@ -93,7 +93,8 @@ package final class ListEndpoint: Sendable {
                     return SortedNames(Set(Self.tags(last ?? [])).union(cached)).bytes
                 })
             let digest = content.reference.digest
-            names = try await recent.names(digest) { [content] () async throws(FetchFailure) in
+            names = try await recent.names(digest, now: coordinator.monotonicClock.now) {
+                [content] () async throws(FetchFailure) in
                 try await Self.bytes(of: content)
             }
         } catch {

@@ -89,7 +89,7 @@ struct ManifestFetch: Sendable {
             } catch {
                 guard error.isHiccup, let pause = pauses.popFirst() else { throw .upstream(error) }
                 // The fetch is shared by all clients and is never cancelled.
-                try? await Task.sleep(for: pause)
+                try? await coordinator.monotonicClock.sleep(for: pause)
             }
         }
     }
@@ -135,9 +135,7 @@ struct ManifestFetch: Sendable {
 extension RegistrySource {
     /// Keeps a client from waiting for a silent registry to say whether its credentials are needed or valid.
     func failIfSilent(_ registry: RegistryHost) throws(UpstreamFailure) {
-        guard (self as? any RegistryConnections)?.connection(to: registry)?.isPresumedSilent == true else {
-            return
-        }
+        guard (self as? RegistryClient)?.isSilent(registry) == true else { return }
         throw .unreachable(upstream: registry.text, reason: "it has stopped responding")
     }
 }

@@ -19,18 +19,18 @@ final class RecentLists: Sendable {
 
     /// - Parameter read: returns the bytes with that digest.
     func names(
-        _ digest: Digest, read: () async throws(FetchFailure) -> [UInt8]
+        _ digest: Digest, now: ContinuousClock.Instant, read: () async throws(FetchFailure) -> [UInt8]
     ) async throws(FetchFailure) -> SortedNames {
         let known: SortedNames? = entries.withLock { entries in
             guard let position = entries.firstIndex(where: { $0.digest == digest }) else { return nil }
-            entries[position].usedAt = .now
+            entries[position].usedAt = now
             return entries[position].names
         }
         if let known { return known }
         let names = SortedNames(lines: try await read())
         entries.withLock { entries in
-            entries.removeAll { $0.digest == digest || $0.usedAt + Self.lifetime < .now }
-            entries.append(Entry(digest: digest, names: names, usedAt: .now))
+            entries.removeAll { $0.digest == digest || $0.usedAt + Self.lifetime < now }
+            entries.append(Entry(digest: digest, names: names, usedAt: now))
             while entries.count > 1, entries.reduce(0, { $0 + $1.names.bytes.count }) > Self.limit {
                 entries.removeFirst()
             }

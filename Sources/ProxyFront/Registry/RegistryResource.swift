@@ -41,6 +41,16 @@ extension RegistryResource {
     var upstream: String { admitted.repository.registry.text }
     var isUnreachable: Bool { !source.isAsked(admitted.repository.registry) }
 
+    private var client: RegistryClient? { source as? RegistryClient }
+    var isSilent: Bool { isMutable && client?.isSilent(admitted.repository.registry) == true }
+    var lastRecovery: ContinuousClock.Instant? { client?.lastRecovery(of: admitted.repository) }
+
+    /// Content that is requested by its digest has no substitute, so its client waits until it is cancelled.
+    func waitForSilence(since start: ContinuousClock.Instant) async throws {
+        guard isMutable, let client else { return try await OneShot<Void>().value() }
+        try await client.waitForSilence(of: admitted.repository, since: start)
+    }
+
     func requester() async -> UpstreamIdentity { await access.requester(for: admitted, probe: probe) }
 
     func requester(after failure: FetchFailure, to requester: UpstreamIdentity) -> UpstreamIdentity? {

@@ -106,7 +106,7 @@ public final class RegistryResponder: Responder {
         copies = ImageCopies(directory: directory, policy: policy, manifestStore: manifestStore)
         attestations = AttestationReferrers(lookup: lookup, manifestStore: manifestStore)
         self.deltas = deltas.map { [lookup] in
-            DeltaEndpoint(sender: $0.sender, store: coordinator.store, lookup: lookup)
+            DeltaEndpoint(sender: $0.sender, coordinator: coordinator, lookup: lookup)
         }
     }
 

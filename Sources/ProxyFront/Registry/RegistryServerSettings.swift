@@ -1,10 +1,11 @@
 import OCI
+import PullThrough
 import RegistryCore
 
 /// The settings of the registry server that apply to all registries.
 public struct RegistryServerSettings: Sendable {
-    /// How long a client waits for the upstream to revalidate a stale cached tag.
-    public var refreshTimeout: Duration = .seconds(3)
+    /// The longest that a client waits for the upstream to revalidate a cached tag or list.
+    public var refreshTimeout: Duration = NamePlan.waitLimit
     /// Whether public content is served while Docker Hub refuses all anonymous requests.
     package var servesWhenRefused = true
     /// How long a "not found" response from the upstream is cached.

@@ -42,12 +42,6 @@ struct RepositoryList: RegistryResource {
         .limited(freshFor: isUnreachable || isSilent ? .zero : freshFor)
     }
 
-    var isSilent: Bool { connection?.isPresumedSilent == true }
-
-    func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
-        await connection?.fallsSilent(since: start, within: limit) ?? false
-    }
-
     func fetch(
         as requester: UpstreamIdentity, over cached: NamedContent?
     ) async throws(FetchFailure) -> NamedContent {

@@ -63,21 +63,12 @@ struct RequestedManifest: RegistryResource {
         guard case .tag(let tag) = reference, !tag.isOfDigest, admitted.freshFor(tag) == .zero else {
             return .whenExpired
         }
-        return admitted.upstream.freshFor(repository, tag) == nil ? .everyRequest : .strict
+        return .everyRequest
     }
 
     var takesStatementsWhenSlow: Bool {
         guard case .tag(let tag) = reference else { return false }
-        return !tag.isOfDigest && revalidation != .strict
-    }
-
-    var isSilent: Bool { isMutable && revalidation != .strict && connection?.isPresumedSilent == true }
-
-    func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
-        if let direct = (source as? RegistryClient)?.direct { return await direct.isSilent(since: start) }
-        guard isMutable, let connection else { return false }
-        if revalidation == .strict { return await connection.isUnresponsive(since: start) }
-        return await connection.fallsSilent(since: start, within: limit)
+        return !tag.isOfDigest
     }
 
     // MARK: upstream
@@ -301,9 +292,12 @@ struct RequestedManifest: RegistryResource {
     /// Waits briefly until gossip has announced the parts of a peer's import. Otherwise a pull right after the import
     /// would request them from the upstream, which does not have them.
     func waitForParts(of imported: NamedContent) async {
-        let deadline = ContinuousClock.now + .seconds(3)
-        while await !availability.isPullable(imported.reference.digest), .now < deadline, !Task.isCancelled {
-            try? await Task.sleep(for: .milliseconds(100))
+        let clock = manifests.coordinator.monotonicClock
+        let deadline = clock.now + .seconds(3)
+        while await !availability.isPullable(imported.reference.digest), clock.now < deadline,
+            !Task.isCancelled
+        {
+            try? await clock.sleep(for: .milliseconds(100))
         }
     }
 

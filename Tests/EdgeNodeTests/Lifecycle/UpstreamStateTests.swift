@@ -10,24 +10,24 @@ import Upstream
 struct UpstreamStateTests {
     private static let now = ContinuousClock.now
 
-    private static func health(
-        _ state: UpstreamPool.Health.State, answered age: Duration?, failure: String? = nil
-    ) -> UpstreamPool.Health {
-        UpstreamPool.Health(
-            upstream: "proxy", state: state, lastFailure: failure, lastAnswer: age.map { now - $0 })
+    private static func health(answered age: Duration?, isSilent: Bool = false) -> UpstreamHealth {
+        var health = UpstreamHealth(UpstreamRetryPolicy())
+        if let age {
+            _ = health.handle(.began(0, .probe, since: now - age), now: now - age)
+            _ = health.handle(.ended(0, .answered(isTimed: false)), now: now - age)
+        }
+        if isSilent { _ = health.handle(.doubted(delay: .zero), now: now) }
+        return health
     }
 
     @Test(arguments: [
         (nil, "not asked yet"),
-        (health(.up, answered: nil), "no response yet"),
-        (health(.up, answered: .seconds(20), failure: "it did not answer"), ""),
-        (health(.up, answered: .seconds(7300)), "last response 2 h ago"),
-        (
-            health(.backingOff, answered: .seconds(7300), failure: "it did not answer"),
-            "it did not answer"
-        ),
+        (health(answered: nil), "no response yet"),
+        (health(answered: .seconds(20)), ""),
+        (health(answered: .seconds(7300)), "last response 2 h ago"),
+        (health(answered: .seconds(7300), isSilent: true), "it has stopped responding"),
     ])
-    func showsAgeOfStaleUpstreamState(upstream: UpstreamPool.Health?, words: String) {
+    func showsAgeOfStaleUpstreamState(upstream: UpstreamHealth?, words: String) {
         #expect(ActiveUpstreams.detail(of: upstream, now: Self.now) == words)
     }
 }

@@ -101,10 +101,10 @@ struct PushThroughTests {
         func node(in directory: String? = nil, _ body: (HostedFront) async throws -> Void) async throws {
             let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
             let metrics = Metrics()
-            var breaker = CircuitBreaker.Configuration()
-            breaker.initialBackoff = .milliseconds(50)
+            var policy = UpstreamRetryPolicy()
+            policy.initialBackoff = .milliseconds(50)
             let pool = UpstreamPool(
-                transport: line, breaker: breaker, metrics: metrics.upstreams, logger: logger)
+                transport: line, retryPolicy: policy, metrics: metrics.upstreams, logger: logger)
             let client = try RegistryClient(
                 [upstream], pool: pool, metrics: metrics.registries, upstreamMetrics: metrics.upstreams,
                 logger: logger)

@@ -166,9 +166,9 @@ import Upstream
         } _: {
             $0.port
         }
-        var breaker = CircuitBreaker.Configuration()
-        (breaker.initialBackoff, breaker.maximumBackoff) = (.seconds(3600), .seconds(3600))
-        try await TestRegistryClient.running(["http://127.0.0.1:\(port)"], breaker: breaker) { node in
+        var policy = UpstreamRetryPolicy()
+        (policy.initialBackoff, policy.maximumBackoff) = (.seconds(3600), .seconds(3600))
+        try await TestRegistryClient.running(["http://127.0.0.1:\(port)"], retryPolicy: policy) { node in
             let host = try RegistryHost("registry.test")
             #expect(node.client.isAsked(host))
             let failed2 = await failure { try await node.head("app") }
@@ -184,9 +184,9 @@ import Upstream
         try await FaultUpstream.serving { _ in
             isDead.withLock { $0 } ? [.reset] : [.send(.answer(404, "{}"))]
         } _: { upstream in
-            var breaker = CircuitBreaker.Configuration()
-            breaker.initialBackoff = .milliseconds(1)
-            try await TestRegistryClient.running([upstream.url], breaker: breaker) { node in
+            var policy = UpstreamRetryPolicy()
+            policy.initialBackoff = .milliseconds(1)
+            try await TestRegistryClient.running([upstream.url], retryPolicy: policy) { node in
                 let host = try RegistryHost("registry.test")
                 #expect(await failure { try await node.head("app") } != nil)
                 try await waitUntil { node.client.isAsked(host) }

@@ -44,7 +44,7 @@ import Upstream
                 try await upstream.stop()
                 try await waitUntil {
                     _ = await node.get("/example.com/nobody/@v/list")
-                    return node.pool.health.contains { $0.state == .backingOff || $0.state == .probing }
+                    return node.pool.health.contains(where: \.health.state.isDown)
                 }
                 try await body(node)
             }

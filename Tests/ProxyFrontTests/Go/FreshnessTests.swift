@@ -60,7 +60,7 @@ import Upstream
         }
     }
 
-    @Test func servesLongExpiredEntryWhenUpstreamIsSlow() async throws {
+    @Test func servesLongExpiredEntryWhenUpstreamExceedsTheLimit() async throws {
         let path = "/example.com/toy/@v/list"
         try await FaultUpstream.serving { asked in
             asked.count == 1 ? [.send(.answer(200, "v1.0.0\n"))] : [.hang]
@@ -137,30 +137,20 @@ import Upstream
         }
     }
 
-    @Test func waitsForUpstreamUntilTwoModulesAreSlow() async throws {
-        let (silent, other) = ("/example.com/silent/@v/list", "/example.com/toy/@v/list")
-        let silentToo = "/example.com/silent/@latest"
+    @Test func namesThatExceedTheLimitDoNotMakeOthersStale() async throws {
+        let stuck = ["/example.com/one/@v/list", "/example.com/two/@v/list"]
+        let other = "/example.com/toy/@v/list"
         try await FaultUpstream.serving { asked in
-            if asked.path == silentToo, asked.count == 1 {
-                return [.send(.answer(200, #"{"Version":"v1.0.0"}"#))]
-            }
-            if asked.path != other, asked.count > 1 { return [.hang] }
-            // A request that overlaps the end of a refresh can start one more.
-            return [.send(.answer(200, "v1.\(min(asked.count, 3)).0\n"))]
+            stuck.contains(asked.path) && asked.count > 1
+                ? [.hang] : [.send(.answer(200, "v1.\(asked.count).0\n"))]
         } _: { upstream in
             var settings = TestNode.Settings(upstream.url)
             settings.go = { $0.refreshTimeout = .seconds(2) }
             try await TestNode.running(settings) { node in
-                for path in [silent, silentToo, other] { _ = await node.get(path) }
+                for path in stuck + [other] { _ = await node.get(path) }
                 node.clock.advance(seconds: 86_400)
-                #expect(await node.get(silent).text == "v1.1.0\n")
+                for path in stuck { #expect(await node.get(path).text == "v1.1.0\n") }
                 #expect(await node.get(other).text == "v1.2.0\n")
-                node.clock.advance(seconds: 86_400)
-                // An answer in time takes back what was held against the upstream.
-                for path in [silent, silentToo] { _ = await node.get(path) }
-                #expect(await node.get(other).text == "v1.2.0\n", "the answer comes behind it")
-                try await waitUntil { upstream.count(other) == 3 }
-                try await waitUntil { await node.get(other).text == "v1.3.0\n" }
             }
         }
     }
@@ -182,7 +172,7 @@ import Upstream
                 .milliseconds(20), .seconds(isThere ? 60 : 1)
             )
             // Else its last answer was a moment ago.
-            settings.breaker.initialBackoff = .zero
+            settings.timeout.initialBackoff = .zero
             try await TestNode.running(settings) { node in
                 #expect(await node.get(path).status == 404)
                 async let got = node.get(path)
@@ -312,12 +302,12 @@ import Upstream
         } _: { upstream in
             var settings = TestNode.Settings(upstream.url)
             settings.client = { $0.firstByteTimeout = .seconds(2) }
-            settings.breaker.initialBackoff = .seconds(3600)
-            settings.breaker.maximumBackoff = .seconds(3600)
+            settings.timeout.initialBackoff = .seconds(3600)
+            settings.timeout.maximumBackoff = .seconds(3600)
             try await TestNode.running(settings) { node in
                 let start = ContinuousClock.now
                 #expect(await node.get("/example.com/toy/@v/v1.0.0.info").status == 504)
-                try await waitUntil { node.pool.health.map(\.state) == [.backingOff] }
+                try await waitUntil { node.pool.health.map(\.health.state.isDown) == [true] }
                 for minor in 1...20 {
                     #expect(await node.get("/example.com/toy/@v/v1.\(minor).0.info").status == 503)
                 }
@@ -325,7 +315,7 @@ import Upstream
                 let paths = upstream.asked.map(\.path)
                 #expect(paths.filter { $0 != "/" } == ["/example.com/toy/@v/v1.0.0.info"])
                 #expect(paths.count <= 3 + Int((.now - start) / .seconds(3)))
-                #expect(node.pool.health.map(\.state) == [.backingOff])
+                #expect(node.pool.health.map(\.health.state.isDown) == [true])
             }
         }
     }
@@ -336,15 +326,15 @@ import Upstream
             isDead.withLock { $0 } ? [.reset] : [.send(.answer(asked.path == "/" ? 404 : 200, "v1.0.0\n"))]
         } _: { upstream in
             var settings = TestNode.Settings(upstream.url)
-            settings.breaker.initialBackoff = .milliseconds(1)
+            settings.timeout.initialBackoff = .milliseconds(1)
             try await TestNode.running(settings) { node in
                 #expect(await node.get("/example.com/toy/@v/list").status == 503)
                 // As long as it is only suspected, a request may be answered before any probe.
-                try await waitUntil { node.pool.health.map(\.state) == [.backingOff] }
+                try await waitUntil { node.pool.health.map(\.health.state.isDown) == [true] }
                 isDead.withLock { $0 = false }
                 try await waitUntil { await node.get("/example.com/toy/@v/list").status == 200 }
                 #expect(upstream.count("/") >= 1)
-                #expect(node.pool.health.map(\.state) == [.up])
+                #expect(node.pool.health.map(\.health.state) == [.up])
             }
         }
     }

@@ -23,7 +23,7 @@ extension ModulePeersTests {
         let secluded = { (settings: inout TestNode.Settings) in
             settings.access = insiders
             settings.go = { $0.privateModules = ModulePatterns(commaSeparated: "example.com") }
-            settings.breaker.initialBackoff = .milliseconds(1)
+            settings.timeout.initialBackoff = .milliseconds(1)
         }
         try await site(script, nodes: count, settings: secluded) { mesh, upstream, nodes in
             for number in 1...count { mesh.change(number) { $0.roles = roles } }
@@ -109,7 +109,7 @@ extension ModulePeersTests {
     ) async throws {
         let undocumented = { (settings: inout TestNode.Settings) in
             settings.authority = NoSumAuthority()
-            settings.breaker.initialBackoff = .milliseconds(1)
+            settings.timeout.initialBackoff = .milliseconds(1)
         }
         try await site(script, settings: undocumented) { mesh, upstream, nodes in
             for (path, body) in paths { #expect(await nodes[0].get(path).body == body) }

@@ -109,7 +109,7 @@ import Testing
             try await upstream.stop()
             try await waitUntil {
                 _ = await nodes[1].get("/example.com/nobody/@v/list")
-                return nodes[1].pool.health.contains { $0.state == .backingOff || $0.state == .probing }
+                return nodes[1].pool.health.contains(where: \.health.state.isDown)
             }
             for _ in 0..<2 {
                 #expect(await nodes[1].get(Self.module.listPath).text == "v1.0.0\n")

@@ -32,7 +32,7 @@ struct NamePlanTests {
         arguments: [(nothing, .ask), (list(59), .serve), (list(60), .serveAndAsk)]
             as [(NamePlan, NamePlan.Step)])
     func servesCachedEntryWithoutWaitingForSlowUpstream(plan: NamePlan, step: NamePlan.Step) {
-        #expect(plan.step(isSlow: true) == step)
+        #expect(plan.step(isSilent: true) == step)
     }
 
     @Test(

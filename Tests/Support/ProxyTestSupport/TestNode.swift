@@ -29,7 +29,6 @@ struct TestNode: Sendable {
         }()
         var access: any AccessControl = AccessRules.open
         var rules: any PolicyControl = NoPolicy()
-        var breaker = CircuitBreaker.Configuration()
         /// None: only those tests may wait that mean to.
         var timeout = UpstreamRetryPolicy.none
         var go: @Sendable (inout GoModuleConfiguration) -> Void = { _ in }
@@ -79,7 +78,7 @@ struct TestNode: Sendable {
         let metrics = Metrics()
         let audit = RecordingAudit()
         let pool = UpstreamPool(
-            transport: client, breaker: settings.breaker, retryPolicy: settings.timeout,
+            transport: client, retryPolicy: settings.timeout,
             metrics: metrics.upstreams, logger: logger)
         let coordinator = FetchCoordinator(
             store: store, policy: settings.policy, clock: clock.storeClock, metrics: metrics.content,

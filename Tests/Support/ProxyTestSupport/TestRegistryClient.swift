@@ -17,8 +17,8 @@ struct TestRegistryClient: Sendable {
     ///   - permitted: other servers that redirects may lead to.
     ///   - credentials: where the registry's own login comes from when that was refused.
     static func running<Result>(
-        _ endpoints: [String], permitted: [String] = [], breaker: CircuitBreaker.Configuration = .init(),
-        credentials: RegistryCredentials? = nil,
+        _ endpoints: [String], permitted: [String] = [], retryPolicy: UpstreamRetryPolicy = .init(),
+        credentials: RegistryCredentials? = nil, clock: any MonotonicClock = ContinuousClock(),
         registry: (inout RegistryUpstream) throws -> Void = { _ in },
         _ body: (TestRegistryClient) async throws -> Result
     ) async throws -> Result {
@@ -42,7 +42,8 @@ struct TestRegistryClient: Sendable {
             let client = try RegistryClient(
                 [upstream], credentials: credentials,
                 pool: UpstreamPool(
-                    transport: transport, breaker: breaker, metrics: metrics.upstreams, logger: logger),
+                    transport: transport, retryPolicy: retryPolicy, metrics: metrics.upstreams, clock: clock,
+                    logger: logger),
                 metrics: metrics.registries, upstreamMetrics: metrics.upstreams, logger: logger)
             let result = try await body(TestRegistryClient(client: client, metrics: metrics))
             try await transport.shutdown()

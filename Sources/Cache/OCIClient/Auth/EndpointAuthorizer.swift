@@ -49,7 +49,8 @@ final class EndpointAuthorizer: Sendable {
         self.tokens = tokens
     }
 
-    /// Returns the initial authorization based on earlier challenges, which saves a round trip.
+    /// Returns the initial authorization based on earlier challenges, which saves a round trip. The connection to
+    /// the registry opens while a token is fetched.
     func permit(for bearer: Bearer) async throws(UpstreamFailure) -> Permit {
         if case .bearer(let token) = bearer.login { return try await own(.bearer(token: token)) }
         let (wantsBasic, realm) = state.withLock { state in
@@ -57,6 +58,9 @@ final class EndpointAuthorizer: Sendable {
             return (state.wantsBasic, named ?? state.realm?.asking(for: bearer.scope))
         }
         if let realm {
+            if tokens.kept(realm, for: bearer.key) == nil, realm.url.origin != endpoint.base.origin {
+                tokens.pool.connectAhead(to: endpoint)
+            }
             do throws(UpstreamFailure) { return try await permit(realm, for: bearer) } catch {
                 guard error != .cancelled else { throw error }
                 return Permit(realm: realm, missing: error)

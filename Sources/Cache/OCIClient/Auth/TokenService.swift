@@ -28,7 +28,7 @@ final class TokenService: Sendable {
     /// repository.
     private static let realmsAtMost = 1024
 
-    private let pool: UpstreamPool
+    let pool: UpstreamPool
     private let inFlight = SingleFlight<Key, Result<String, UpstreamFailure>>()
     private let state = Mutex(State())
 

@@ -58,7 +58,7 @@ extension RegistryConnections {
         outages.observe(for: "registry") { name in
             guard let host = try? RegistryHost(name), let connection = connection(to: host) else { return }
             for endpoint in connection.endpoints {
-                connection.pool.presumeSilent(endpoint.upstream, after: ZoneOutages.noticeDelay)
+                connection.pool.doubt(endpoint.upstream, for: ZoneOutages.noticeDelay)
             }
         }
     }
@@ -80,32 +80,7 @@ extension RegistryConnection {
     /// False while every endpoint is in backoff or has answered HEAD requests with 429 for every identity.
     /// HEAD requests are free, so no other request would succeed either.
     package var isAsked: Bool {
-        endpoints.contains { pool.isAsked($0.upstream) && rest(of: .head, at: $0) == nil }
-    }
-
-    /// Returns whether no endpoint has answered a request or a probe in the 3 seconds after `start`.
-    package func isUnresponsive(since start: ContinuousClock.Instant) async -> Bool {
-        for endpoint in endpoints {
-            guard await pool.isSilent(endpoint.upstream, since: start) else { return false }
-        }
-        try? await Task.sleep(until: start + .seconds(3))
-        return endpoints.allSatisfy { pool.isSilent($0.upstream) }
-    }
-
-    /// Whether every endpoint has fallen silent and has not answered a probe since.
-    package var isPresumedSilent: Bool {
-        !endpoints.isEmpty && endpoints.allSatisfy { pool.isPresumedSilent($0.upstream) }
-    }
-
-    /// Returns whether every endpoint stays silent for a few round trips after `start`.
-    package func fallsSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
-        await withTaskGroup(of: Bool.self) { [pool] group in
-            for endpoint in endpoints {
-                group.addTask { await pool.fallsSilent(endpoint.upstream, since: start, within: limit) }
-            }
-            defer { group.cancelAll() }
-            return await group.allSatisfy { $0 }
-        }
+        endpoints.contains { pool.health(of: $0.upstream).admitsRequests && rest(of: .head, at: $0) == nil }
     }
 
     /// Returns the remaining backoff for a kind of request if it applies to both anonymous requests and the
@@ -128,7 +103,9 @@ extension RegistryConnection {
         let rest = Self.shortest(endpoints.map { self.rest(of: .manifest, at: $0) })
         return RegistryStatus(
             registry: upstream.host, isAsked: isAsked,
-            isParentUnreachable: endpoints.allSatisfy { $0.upstream.isParent && !pool.isAsked($0.upstream) },
+            isParentUnreachable: endpoints.allSatisfy {
+                $0.upstream.isParent && !pool.health(of: $0.upstream).admitsRequests
+            },
             limit: known?.limit, remaining: known?.remaining,
             resumesIn: rest.map { Int($0.components.seconds) + 1 })
     }

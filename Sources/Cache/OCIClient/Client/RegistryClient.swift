@@ -18,7 +18,7 @@ public final class RegistryClient: RegistrySource {
     /// Has the aliases and rewrites of registries that only the parents list.
     private let directory: RegistryDirectory?
     private let make: @Sendable (RegistryUpstream) throws(UpstreamClientError) -> RegistryConnection
-    private let pool: UpstreamPool
+    let pool: UpstreamPool
     private let upstreamMetrics: UpstreamMetricsFamily
     let containerdLogins: ContainerdLogins
     /// Nil unless this is a client node.
@@ -141,7 +141,7 @@ public final class RegistryClient: RegistrySource {
     }
 
     /// The connection that a client node uses while its site is down.
-    private func directConnection(_ repository: Repository) -> RegistryConnection? {
+    func directConnection(_ repository: Repository) -> RegistryConnection? {
         direct?.mayRequest(repository) == true ? directConnections[repository.registry] : nil
     }
 

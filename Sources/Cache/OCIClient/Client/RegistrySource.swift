@@ -81,7 +81,7 @@ public protocol RegistrySource: Sendable {
     /// The identity of this node in requests to its parents, or nil if it is not part of a chain of nodes.
     var localHop: RequestChain.Hop? { get }
 
-    /// Returns whether requests can be sent now. False while the registry's circuit breaker is open or its
+    /// Returns whether requests can be sent now. False while the registry is down or its
     /// rate limit is exhausted.
     func isAsked(_ registry: RegistryHost) -> Bool
 

@@ -15,10 +15,8 @@ package struct NamePlan: Sendable, Equatable {
     package enum Revalidation: Sendable, Equatable {
         /// None. A response is reused for its lifetime.
         case whenExpired
-        /// All, as long as upstream responds promptly.
+        /// All.
         case everyRequest
-        /// All, even if upstream is slow.
-        case strict
     }
 
     /// The state of a cached entry that the client is allowed to read.
@@ -55,6 +53,10 @@ package struct NamePlan: Sendable, Equatable {
         }
     }
 
+    /// How long a client that could be served from the cache waits for an upstream that shows signs of life. containerd
+    /// gives up after twice as long.
+    package static let waitLimit = Duration.seconds(15)
+
     package var cached: Cached?
     package var audience = Audience.client
     /// Whether the client can reply to a refusal with a login that the node would pass on.
@@ -67,7 +69,7 @@ package struct NamePlan: Sendable, Equatable {
         case serve
         /// Serve the cached entry and revalidate it in the background.
         case serveAndAsk
-        /// Ask upstream. If it does not respond quickly, serve the cached entry, if there is one.
+        /// Ask upstream. If it falls silent or exceeds `waitLimit`, serve the cached entry, if there is one.
         case ask
         /// Nothing is cached, and upstream must not be asked.
         case fail
@@ -75,13 +77,13 @@ package struct NamePlan: Sendable, Equatable {
 
     /// - Parameters:
     ///   - mayAsk: false if the client accepts only cached content.
-    ///   - isSlow: whether a request to upstream timed out recently.
-    package func step(mayAsk: Bool = true, isSlow: Bool = false) -> Step {
+    ///   - isSilent: whether upstream is known to have stopped responding.
+    package func step(mayAsk: Bool = true, isSilent: Bool = false) -> Step {
         guard let cached else { return mayAsk ? .ask : .fail }
         guard mayAsk else { return .serve }
         switch cached.lifetime {
         case .unlimited(let isVerified): return isVerified ? .serve : .serveAndAsk
-        case .limited: return cached.isFresh ? .serve : isSlow ? .serveAndAsk : .ask
+        case .limited: return cached.isFresh ? .serve : isSilent ? .serveAndAsk : .ask
         }
     }
 }

@@ -21,7 +21,7 @@ extension NamePuller {
     /// Returns upstream's present answer for a mutable name, or its failure. Only content that upstream says it does not
     /// have comes from the node or its peers. It is stale if upstream may just be hiding its own.
     package func currentAnswer(_ resource: some NamedResource, cached: NamedContent?) async -> NamedResult {
-        let reply = await askSoon(resource, urgency: .current)
+        let reply = await askPatiently(resource, urgency: .current)
         let failure: FetchFailure
         switch reply.result {
         case .success(let content): return .found(content, stale: nil)

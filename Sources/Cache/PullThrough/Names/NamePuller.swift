@@ -9,7 +9,7 @@ import Upstream
 /// named resources, and serves fallbacks while upstream is unreachable.
 package final class NamePuller: Sendable {
     package struct Settings: Sendable {
-        /// How long a client waits for upstream to revalidate a cached entry.
+        /// The longest that a client waits for an upstream with signs of life, if it can be served without it.
         let timeout: Duration
         /// The maximum time for which a "not found" response is cached. The resource may be about to be
         /// published.
@@ -43,8 +43,6 @@ package final class NamePuller: Sendable {
     private struct Query: Hashable {
         let name: ReferenceName
         let requester: UpstreamIdentity
-        /// The value of `UpstreamWaits.generation`, or nil while upstream is silent.
-        let generation: Int?
         let isCurrent: Bool
     }
 
@@ -53,22 +51,18 @@ package final class NamePuller: Sendable {
         let requester: UpstreamIdentity
     }
 
-    /// Replaces `Settings.timeout` for `Revalidation.strict` and `Urgency.current`, as long as upstream answers probes.
-    private static let extendedTimeout = Duration.seconds(15)
-
     let coordinator: FetchCoordinator
-    private let settings: Settings
+    let settings: Settings
     let logger: Logger
     private let misses: ScopedNegativeCache
     let refusals: PersistentNegativeCache
-    private let questions = SingleFlight<Query, Result<NamedContent, FetchFailure>>()
-    private let waits: UpstreamWaits
-    private let clock: any MonotonicClock
+    private let questions: SharedRequests<Query, Result<NamedContent, FetchFailure>>
+    let clock: any MonotonicClock
 
     package init(_ settings: Settings, coordinator: FetchCoordinator, logger: Logger) {
         (self.settings, self.coordinator, self.logger) = (settings, coordinator, logger)
         clock = coordinator.monotonicClock
-        waits = UpstreamWaits(clock: clock)
+        questions = SharedRequests(clock: clock)
         misses = ScopedNegativeCache(lifetime: settings.missFor, limit: settings.missesAtMost, clock: clock)
         refusals = PersistentNegativeCache(coordinator: coordinator, logger: logger)
     }
@@ -90,17 +84,18 @@ package final class NamePuller: Sendable {
             misses.forget(resource.name)
             plan.cached?.expire()
         }
-        let isSlow = isSlow(resource) || cached != nil && resource.isSilent
-        let step = plan.step(mayAsk: mayAsk, isSlow: isSlow)
+        let isSilent = cached != nil && resource.isSilent
+        let step = plan.step(mayAsk: mayAsk, isSilent: isSilent)
         if step == .ask {
             guard cached != nil else { return await answerUncached(resource, plan, urgency: urgency) }
-            return await answer(resource, cached, plan, await askSoon(resource, urgency: urgency))
+            return await answer(resource, cached, plan, await askPatiently(resource, urgency: urgency))
         }
-        if step == .serveAndAsk { askInBackground(resource) }
+        if step == .serveAndAsk { begin(resource) }
         guard let cached else { return .failed(.notCached) }
         if plan.cached?.isFresh == true { return .found(cached, stale: nil) }
-        guard isSlow || resource.isUnreachable else { return stale(cached, outage: nil) }
-        let outage = "\(Upstream.displayName(resource.upstream)) \(isSlow ? "timed out" : "failed") recently"
+        guard isSilent || resource.isUnreachable else { return stale(cached, outage: nil) }
+        let outage =
+            "\(Upstream.displayName(resource.upstream)) \(isSilent ? "timed out" : "failed") recently"
         var suspected: UntrustedHolders?
         let sources = mayAsk ? plan.fallbackSources(after: .none, asNode: true) : []
         if let answer = await substitute(for: resource, cached, from: sources, outage, &suspected) {
@@ -109,7 +104,7 @@ package final class NamePuller: Sendable {
         return stale(await resource.completed(cached) ?? cached, outage: outage)
     }
 
-    /// Waits for upstream, unless it is down or slow and the peers or other cached content have an answer.
+    /// Waits for upstream, unless it cannot answer and the peers or other cached content have an answer.
     private func answerUncached(_ resource: some NamedResource, _ plan: NamePlan, urgency: Urgency) async
         -> NamedResult
     {
@@ -122,12 +117,12 @@ package final class NamePuller: Sendable {
             let answer = await substitute(
                 for: resource, nil, from: sources, "\(upstream) is unreachable", &suspected)
         {
-            askInBackground(resource)
+            begin(resource)
             return answer
         }
-        let asked = OneShot<Reply>()
-        RequestChain.detached { asked.fulfil(await self.ask(resource, urgency: urgency)) }
-        if await isOverdue(resource, asked),
+        let asked = begin(resource, urgency: urgency)
+        let limit = resource.takesStatementsWhenSlow ? settings.timeout : nil
+        if await wait(for: asked, to: resource, within: limit) == nil, !Task.isCancelled,
             let answer = await substitute(
                 for: resource, nil, from: sources, "\(upstream) is not responding", &suspected)
         {
@@ -206,113 +201,31 @@ package final class NamePuller: Sendable {
 
     // MARK: upstream requests
 
-    /// Returns whether a request to upstream would probably be slow. A recently cached "not found" is
-    /// available at once.
-    private func isSlow(_ resource: some NamedResource) -> Bool {
-        waits.isSlow(resource.name, at: resource.upstream) && !misses.contains(resource.name)
-    }
-
-    /// Returns whether upstream is completely unresponsive while a request that was sent at `start` is pending, and
-    /// tells the neighbors if it is.
-    private func fallsSilent(_ resource: some NamedResource, since start: ContinuousClock.Instant) async
-        -> Bool
-    {
-        let wasSilent = resource.isSilent
-        // The verdict must come before the client's timeout, which would leave the outage unknown.
-        guard await resource.isSilent(since: start, within: settings.timeout * 0.9) else { return false }
-        guard resource.isSilent else { return true }
-        waits.fellSilent(resource.upstream)
-        if !wasSilent { coordinator.outages.announce(resource.upstream, to: coordinator.peers) }
-        return true
-    }
-
-    /// Returns whether to look for a substitute while `asked`, a request with no cached fallback, is pending.
-    private func isOverdue(_ resource: some NamedResource, _ asked: OneShot<Reply>) async -> Bool {
-        let start = clock.now
-        // Most responses arrive long before an upstream counts as silent, and need no tasks to watch them.
-        if (try? await asked.value(until: clock.now + .milliseconds(500), clock: clock)) != nil {
-            return false
-        }
-        let isOverdue = OneShot<Bool>()
-        let waiting = Task { if (try? await asked.value()) != nil { isOverdue.fulfil(false) } }
-        let watching = Task { [timeout = settings.timeout] in
-            let isSilent = await fallsSilent(resource, since: start)
-            if !isSilent, resource.takesStatementsWhenSlow {
-                try? await clock.sleep(until: start + timeout, tolerance: nil)
-            }
-            isOverdue.fulfil(isSilent || resource.takesStatementsWhenSlow)
-        }
-        defer {
-            waiting.cancel()
-            watching.cancel()
-        }
-        return (try? await isOverdue.value()) ?? false
-    }
-
-    /// Returns upstream's reply if it arrives within the timeout. A later reply is cached for the next
-    /// request.
-    func askSoon(_ resource: some NamedResource, urgency: Urgency) async -> Reply {
-        // Fulfilled with nil if upstream is unresponsive.
-        let reply = OneShot<Reply?>()
-        RequestChain.detached { reply.fulfil(await self.ask(resource, urgency: urgency)) }
-        let (upstream, start) = (resource.upstream, clock.now)
-        let watching = Task { if await fallsSilent(resource, since: start) { reply.fulfil(nil) } }
-        defer { watching.cancel() }
-        let isStrict = resource.revalidation == .strict || urgency == .current
-        var waited = isStrict ? Self.extendedTimeout : settings.timeout
-        do {
-            if let said = try await reply.value(until: clock.now + waited, clock: clock) {
-                waits.answered(upstream)
-                return said
-            }
-            waited = clock.now - start
-            // Probes shorten later waits, and notice the end of the outage sooner than `waits`.
-            if !isStrict, !resource.isSilent { waits.timedOut(resource.name, at: upstream) }
-        } catch {
-            guard !Task.isCancelled else { return Reply(result: .failure(.cancelled), requester: .anonymous) }
-            waits.timedOut(resource.name, at: upstream)
-        }
-        let late = UpstreamFailure.timeout(upstream: upstream, phase: .waiting, after: waited)
-        return Reply(result: .failure(.upstream(late)), requester: .anonymous)
-    }
-
-    private func askInBackground(_ resource: some NamedResource) {
-        RequestChain.detached { await self.ask(resource) }
-    }
-
-    @discardableResult
-    private func ask(_ resource: some NamedResource, urgency: Urgency = .usual) async -> Reply {
+    func ask(_ resource: some NamedResource, urgency: Urgency) async -> Reply {
         let isCurrent = urgency == .current
         if isCurrent { misses.forget(resource.name) }
+        // An earlier request may predate a push that this client has seen, or may have been sent into an outage.
+        let needsNewRequest = isCurrent || resource.revalidation == .everyRequest && !resource.isSilent
+        let earliest = needsNewRequest ? clock.now : resource.lastRecovery
         var requester = await resource.requester()
         while true {
-            let generation = resource.isSilent ? nil : waits.generation(of: resource.upstream)
-            let question = Query(
-                name: resource.name, requester: requester, generation: generation, isCurrent: isCurrent)
-            let result: Result<NamedContent, FetchFailure>
-            do {
-                let fetch = RequestChain.carrying { [requester] in
-                    await ActiveLeases.during {
-                        await CurrentLookup.$isActive.withValue(isCurrent) {
-                            await self.fetch(resource, as: requester, isRefresh: urgency != .usual)
-                        }
+            let question = Query(name: resource.name, requester: requester, isCurrent: isCurrent)
+            let fetch = RequestChain.carrying { [requester] in
+                await ActiveLeases.during {
+                    await CurrentLookup.$isActive.withValue(isCurrent) {
+                        await self.fetch(resource, as: requester, isRefresh: urgency != .usual)
                     }
                 }
-                var (answer, joined) = try await questions.run(question, fetch)
-                if joined, isCurrent || resource.revalidation != .whenExpired {
-                    // The shared request may predate a push that this client has seen; the next one cannot.
-                    switch answer {
-                    case .failure(let failure) where resource.verdict(of: failure) != .missing: break
-                    default: (answer, joined) = try await questions.run(question, fetch)
-                    }
-                }
-                result = joined ? answer.map(\.joined) : answer
-            } catch {
-                return Reply(result: .failure(.cancelled), requester: requester)
             }
-            if case .success = result, resource.revalidation == .everyRequest {
-                waits.answered(resource.upstream)
+            func isFinal(_ answer: Result<NamedContent, FetchFailure>) -> Bool {
+                guard case .failure(let failure) = answer else { return false }
+                return needsNewRequest && resource.verdict(of: failure) != .missing
             }
+            guard
+                let (answer, joined) = try? await questions.answer(
+                    to: question, sentSince: earliest, isFinal: isFinal, fetch)
+            else { return Reply(result: .failure(.cancelled), requester: requester) }
+            let result = joined ? answer.map(\.joined) : answer
             guard case .failure(let failure) = result,
                 let other = resource.requester(after: failure, to: requester)
             else { return Reply(result: result, requester: requester) }

@@ -4,7 +4,7 @@ import Upstream
 
 /// The protocol-specific part of a request for a small named resource. `NamePuller` does the rest.
 package protocol NamedResource: StatedName {
-    /// The upstream of the resource. Clients do not wait for an upstream that timed out recently.
+    /// The upstream of the resource.
     var upstream: String { get }
     /// Whether upstream is considered down, so that no request would be sent to it now.
     var isUnreachable: Bool { get }
@@ -15,13 +15,16 @@ package protocol NamedResource: StatedName {
     /// Whether upstream is known to be completely unresponsive at present, so that waiting for it is pointless.
     var isSilent: Bool { get }
 
-    /// Determines whether upstream is unresponsive, for a pending request that was sent at `start`.
-    /// - Parameter limit: how long the client waits at most.
-    func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool
+    /// When upstream has last ended a silence.
+    var lastRecovery: ContinuousClock.Instant? { get }
+
+    /// Returns once upstream is silent, for a client that has been waiting since `start`.
+    /// - Throws: if the task is cancelled.
+    func waitForSilence(since start: ContinuousClock.Instant) async throws
 
     var revalidation: NamePlan.Revalidation { get }
 
-    /// Whether a peer's content is served in place of uncached content when upstream is merely slow.
+    /// Whether a peer's content is served in place of uncached content once upstream has exceeded `NamePlan.waitLimit`.
     var takesStatementsWhenSlow: Bool { get }
 
     /// Returns how long a cached entry stays valid.
@@ -81,10 +84,6 @@ extension NamedResource {
     package var isLongUnreachable: Bool { false }
     package var revalidation: NamePlan.Revalidation { .whenExpired }
     package var takesStatementsWhenSlow: Bool { false }
-    package var isSilent: Bool { false }
-    package func isSilent(since start: ContinuousClock.Instant, within limit: Duration) async -> Bool {
-        false
-    }
     package var audience: NamePlan.Audience { .client }
     package var clientMayLogIn: Bool { false }
     package func refusesEverybody(whileCached cached: Reference?) async -> Bool { false }

@@ -23,42 +23,27 @@ package struct ActiveUpstreams: Sendable {
     package let pushes: @Sendable () -> [String: NodeStatus.Registry.Pushes]
     package let checks: @Sendable () -> [NodeStatus.Check]
     package let metrics: UpstreamMetricsFamily
-    let recentFailures = RecentFailures()
-    /// A failed upstream may never be asked again.
-    let lastHoursFailures = RecentFailures(lifetime: .seconds(3600))
 
     /// Whether evicted content might be impossible to fetch again, because an upstream's last request has failed.
     var mayLoseContent: Bool {
-        let health = pool.health
+        let all = pool.health.map(\.health)
         // An upstream that has never answered, while others have, is blocked here and has supplied nothing.
-        let answered = health.filter { $0.lastAnswer != nil }
-        let failing = (answered.isEmpty ? health : answered).filter { health in
-            lastHoursFailures.update(
-                count: metrics[health.upstream].errors.total, of: health.upstream, at: .now)
-                && (health.state != .up || health.lastFailure != nil)
-        }
-        return !failing.isEmpty
+        let answered = all.filter { $0.lastAnswer != nil }
+        // A failed upstream may never be asked again.
+        let hourAgo = pool.clock.now - .seconds(3600)
+        return (answered.isEmpty ? all : answered).contains { $0.hasFailed(since: hourAgo) }
     }
 
     /// Returns whether the link to a parent is down now, or connections to an upstream have just failed.
     /// - Parameter parentOutages: as for `states`.
     package func hasOutage(parentOutages: [String: String?], cluster: ClusterRuntime?) -> Bool {
-        let all = ofModules + ofRegistries + parents
-        let failing = pool.health.filter { health in
-            let errors = metrics[health.upstream].errors
-            var count = errors.value(.connect) + errors.value(.timeout)
-            // A failed probe is no error, and an open circuit breaker turns requests away without a connection.
-            if all.contains(where: { $0.name == health.upstream && pool.refusesConnections($0) }) {
-                count += 1 + errors.value(.refused)
-            }
-            return recentFailures.update(count: count, of: health.upstream, at: .now) && health.state != .up
-        }
+        let minuteAgo = pool.clock.now - .seconds(60)
         if case .unreachable? = siteNodes?.selection.value.status { return true }
         let lacksParent = parents.contains { parent in
             parent.base.origin == .cluster
                 ? Self.outage(of: cluster) != nil : parentOutages[parent.name, default: nil] != nil
         }
-        return lacksParent || !failing.isEmpty
+        return lacksParent || pool.health.contains { $0.health.wasUnreachable(since: minuteAgo) }
     }
 
     /// Returns the states of all parents and module upstreams, and of the registries and Git servers that have been
@@ -74,11 +59,11 @@ package struct ActiveUpstreams: Sendable {
             if upstream.base.origin == .site, let siteNodes {
                 return Self.state(of: siteNodes.selection.value)
             }
-            let known = health.first { $0.upstream == upstream.name }
+            let known = health.first { $0.upstream == upstream.name }?.health
             var state = NodeStatus.Upstream(
                 name: upstream.name, url: "\(upstream.base)",
-                isHealthy: known.map { $0.state == .up } ?? true,
-                detail: Self.detail(of: known, now: .now), isParent: upstream.isParent ? true : nil)
+                isHealthy: known?.state.isFailing != true,
+                detail: Self.detail(of: known, now: pool.clock.now), isParent: upstream.isParent ? true : nil)
             if state.isHealthy, let cause = downloadFailures[upstream.name] {
                 state.isHealthy = false
                 state.detail = cause
@@ -120,9 +105,9 @@ package struct ActiveUpstreams: Sendable {
 
     /// Returns the detail shown next to an upstream's state. Past errors are omitted. An old last response is
     /// mentioned, because the upstream may have gone down since.
-    package static func detail(of upstream: UpstreamPool.Health?, now: ContinuousClock.Instant) -> String {
+    package static func detail(of upstream: UpstreamHealth?, now: ContinuousClock.Instant) -> String {
         guard let upstream else { return "not asked yet" }
-        guard upstream.state == .up else { return upstream.lastFailure ?? "" }
+        if let trouble = upstream.trouble { return trouble }
         guard let age = upstream.lastAnswer.map({ now - $0 }) else { return "no response yet" }
         return age >= .seconds(300) ? "last response \(Table.roughAge(seconds: age.components.seconds))" : ""
     }

@@ -41,10 +41,10 @@ package struct RegistryComponents: Sendable {
         let logger = persistent.output.logger("registry")
         let direct = persistent.siteNodes.map { [directory] nodes in
             DirectRegistries(
-                configuration.directRegistries(secrets.registries), shortNames: directory.shortNames
-            ) {
-                nodes.isDown
-            }
+                configuration.directRegistries(secrets.registries), shortNames: directory.shortNames,
+                site: DirectRegistries.Site(
+                    isDown: { nodes.isDown },
+                    waitUntilDown: { try await nodes.selection.wait { _ in nodes.isDown } }))
         }
         do throws(UpstreamClientError) {
             client = try RegistryClient(

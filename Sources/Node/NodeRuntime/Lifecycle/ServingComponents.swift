@@ -106,7 +106,7 @@ package struct ServingComponents: Sendable {
         let probe = UpstreamProbe(
             directory: registry.directory, registries: registry.client,
             modules: configuration.moduleUpstreams,
-            parents: configuration.parents, transport: transport)
+            parents: configuration.parents, pool: pool)
         upstreams = ActiveUpstreams(
             pool: pool, ofModules: configuration.moduleUpstreams.upstreams + databases.flatMap(\.locations),
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
