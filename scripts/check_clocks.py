@@ -16,12 +16,12 @@ from pathlib import Path
 
 from check_layers import all_targets, code_only
 
-TARGETS = {"DeltaTransfer", "FetchPlanning", "PeerExchange", "PullThrough", "ZoneCopies"}
+TARGETS = {"DeltaTransfer", "FetchPlanning", "PeerExchange", "ProxyFront", "PullThrough", "Upstream", "ZoneCopies"}
 EXEMPTIONS = Path("scripts/clock-exempt.toml")
 
 DIRECT_USE = re.compile(
     r"""
-      (?<![\w)\]?!])\.now\b(?!\((?!\)))    # An inferred type. `.now(value)` is a case of an enum.
+      (?<![\w)\]?!])(?<!\.\.)(?<!case\ )\.now\b(?!\((?!\)))    # An inferred type. `case .now` and `.now(value)` belong to an enum.
     | \b(?:ContinuousClock|SuspendingClock|Instant|Date|DispatchTime|NIODeadline)\.now\b
     | \b(?:ContinuousClock|SuspendingClock|Date)(?:\.init)?\(\)
     | (?:\bStoreClock|\b(?:clock:|StoreClock\s*=)\s*)\.(?:system|continuous|suspending)\b

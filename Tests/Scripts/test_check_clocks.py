@@ -7,7 +7,7 @@ import unittest
 from pathlib import Path
 
 SCRIPT = Path(__file__).resolve().parents[2] / "scripts/check_clocks.py"
-TARGETS = ["DeltaTransfer", "FetchPlanning", "PeerExchange", "PullThrough", "ZoneCopies"]
+TARGETS = ["DeltaTransfer", "FetchPlanning", "PeerExchange", "ProxyFront", "PullThrough", "Upstream", "ZoneCopies"]
 FILE = "Sources/PullThrough/Code.swift"
 
 
