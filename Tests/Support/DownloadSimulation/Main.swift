@@ -7,6 +7,7 @@ struct DownloadSimulation {
     private static let usage = """
         usage: DownloadSimulation --seed NUMBER [--trace]
                DownloadSimulation --seeds FIRST LAST
+               DownloadSimulation --names FIRST LAST [--trace] [MISTAKE]
         """
 
     static func main() throws {
@@ -16,11 +17,28 @@ struct DownloadSimulation {
         switch (words.first, numbers.count) {
         case ("--seed", 1): seeds = numbers[0]...numbers[0]
         case ("--seeds", 2) where numbers[0] <= numbers[1]: seeds = numbers[0]...numbers[1]
+        case ("--names", 2) where numbers[0] <= numbers[1]:
+            exit(try runNames(numbers[0]...numbers[1], words: words) ? 0 : 1)
         default:
             print(usage)
             exit(2)
         }
         exit(try run(seeds, isTraced: words.contains("--trace")) ? 0 : 1)
+    }
+
+    /// Returns whether all promises about names hold.
+    private static func runNames(_ seeds: ClosedRange<UInt64>, words: [String]) throws -> Bool {
+        let scheduler = Scheduler()
+        let mistake = words.compactMap(SimulatedName.Mistake.init).first
+        var failedCount = 0
+        for seed in seeds {
+            let violations = try NameSimulation.run(
+                NameScenario(seed: seed), with: mistake, on: scheduler, isTraced: words.contains("--trace"))
+            for violation in violations { print("FAILED seed \(seed): \(violation)") }
+            if !violations.isEmpty { failedCount += 1 }
+        }
+        print("\(seeds.count - failedCount) of \(seeds.count) seeds passed")
+        return failedCount == 0
     }
 
     /// Returns whether all invariants hold.

@@ -21,19 +21,26 @@ final class Simulation: Sendable {
     static func run(_ scenario: Scenario, on scheduler: Scheduler, isTraced: Bool) throws -> (
         violations: [String], events: Set<Decisions.EventKind>
     ) {
+        try withDirectory { directory in
+            let world = try World(scenario, isTraced: isTraced)
+            let simulation = try scheduler.run { try await Simulation(world, in: directory) }
+            try scheduler.run(in: world.time) { try await simulation.play() }
+            let violations = try scheduler.run {
+                let violations = try await Invariants(simulation).violations()
+                await simulation.close()
+                return violations
+            }
+            return (violations, Set(simulation.nodes.flatMap(\.decisions.summary.events)))
+        }
+    }
+
+    /// Runs `body` with an empty directory, in memory if possible.
+    static func withDirectory<Value>(_ body: (String) throws -> Value) throws -> Value {
         let parent = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : FileManager.default.temporaryDirectory.path
         let directory = "\(parent)/edgenode-simulation-\(UUID())"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: false)
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        let world = try World(scenario, isTraced: isTraced)
-        let simulation = try scheduler.run { try await Simulation(world, in: directory) }
-        try scheduler.run(in: world.time) { try await simulation.play() }
-        let violations = try scheduler.run {
-            let violations = try await Invariants(simulation).violations()
-            await simulation.close()
-            return violations
-        }
-        return (violations, Set(simulation.nodes.flatMap(\.decisions.summary.events)))
+        return try body(directory)
     }
 
     private init(_ world: World, in directory: String) async throws {
