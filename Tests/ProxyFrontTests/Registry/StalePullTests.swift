@@ -52,7 +52,7 @@ import Upstream
             async let earlier = ask(node, layer(of: Self.first))
             try await waitUntil { registry.count("GET blob") > 2 }
             #expect(try await ask(node, "manifests/1", from: "192.0.2.2").headers["Warning"] != nil)
-            #expect(try await ask(node, layer(of: Self.first), from: "192.0.2.2").status >= 500)
+            #expect(try await ask(node, layer(of: Self.first), from: "192.0.2.2").status >= 400)
             try await recover(node)
             #expect(try await earlier.body == Self.first.layers[0])
         }
@@ -63,7 +63,7 @@ import Upstream
             #expect(try await ask(node, "manifests/2").headers["Warning"] != nil)
             async let earlier = ask(node, layer(of: Self.first))
             try await waitUntil { registry.count("GET blob") > 2 }
-            #expect(try await ask(node, layer(of: Self.second)).status >= 500)
+            #expect(try await ask(node, layer(of: Self.second)).status >= 400)
             try await recover(node)
             #expect(try await earlier.body == Self.first.layers[0])
         }

@@ -109,7 +109,8 @@ extension Transfer {
         try file.setSize(sender.size)
         layer.note(partial: file)
         guard let supply = try await layer.negotiate(with: sender, having: file) else { return .exhausted }
-        download.relies(on: sender.holder)
+        // Any holder may answer the requests for chunks.
+        download.relies(on: nil)
         delta = supply
         return .deltaOffered(isDoubtful: await supply.status.progress.isDoubtful)
     }
