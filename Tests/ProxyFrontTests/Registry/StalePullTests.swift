@@ -20,7 +20,10 @@ import Upstream
             Self.first.add(to: &$0, tags: ["1"])
             Self.second.add(to: &$0, tags: ["2"])
         }
-        let settings = try RegistryNode.Settings.with { $0.transfer.retryPauses = [.milliseconds(20)] }
+        let settings = try RegistryNode.Settings.with {
+            $0.transfer.retryPauses = [.milliseconds(20)]
+            $0.transfer.retryWindow = TransferPolicy().retryWindow
+        }
         try await RegistryNode.running(registry, settings) { node in
             for tag in ["1", "2"] { #expect(try await ask(node, "manifests/\(tag)").status == 200) }
             node.clock.advance(seconds: 3600)
