@@ -116,6 +116,7 @@ struct RequestedFile: NamedResource {
             let file = await peers.whole(ask, limit: Int(resource.limit))
         else { return nil }
         if let rejectionReason = ModuleFileValidator.rejectionReason(to: file.bytes, as: resource) {
+            peers.reject(ask, at: file.peer)
             await peers.sentBadData(file.peer, what: "\(name): \(rejectionReason)")
             return nil
         }
@@ -123,6 +124,7 @@ struct RequestedFile: NamedResource {
             let (verified, sum) = try await verify(file.bytes, from: file.peer.origin, lookup)
             return content(file, verified, sum)
         } catch {
+            peers.reject(ask, at: file.peer)
             await peers.sentBadData(file.peer, what: "\(error)")
             return nil
         }

@@ -107,6 +107,7 @@ struct ManifestFetch: Sendable {
         else { return nil }
         if file.metadata.access == .private, await !takesPrivate() { return nil }
         guard Digest(ofManifest: file.bytes, expecting: digest) == digest else {
+            peers.reject(repository.ask(for: digest), at: file.peer)
             await peers.sentBadData(file.peer, what: "sent data that does not match \(repository)@\(digest)")
             return nil
         }

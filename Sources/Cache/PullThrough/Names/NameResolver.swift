@@ -204,6 +204,7 @@ struct NameResolver: Sendable {
             let limit = isNotFound ? PersistentNegativeCache.entryLimit : limit
             guard let file = await peers.whole(ask, limit: limit, at: supporter.peer) else { continue }
             if Digest(digest.algorithm, of: file.bytes) == digest { return file }
+            peers.reject(ask, at: file.peer)
             await peers.sentBadData(file.peer, what: "digest mismatch for \(ask)")
         }
         return nil
