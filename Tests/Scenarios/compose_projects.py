@@ -131,15 +131,16 @@ class Project:
         return paths[0] if len(paths) == 1 and not fields else "{" + ", ".join([f"path: {json.dumps(paths)}", *fields]) + "}"
 
     def override(self, names: list[str]) -> str:
+        name = self.random.choice(names)
         changes = [
             f"{{image: {self.image()}}}",
             f"{{image: {self.image()}}}",
             f"!override {{image: {self.image()}}}",
-            "{image: !reset null, build: .}",
-            "{image: null, restart: always}",
+            # Compose rejects null unless it hides an earlier image, so no service gets both.
+            "{image: null, restart: always}" if name == "a" else "{image: !reset null, build: .}",
             f"{{volumes: {self.volumes()}}}",
             f"{{volumes: !override {self.volumes()}}}",
             "{volumes: !reset []}",
             "{volumes: ['./data:/x:ro']}",
         ]
-        return f"services:\n  {self.random.choice(names)}: {self.random.choice(changes)}\n"
+        return f"services:\n  {name}: {self.random.choice(changes)}\n"

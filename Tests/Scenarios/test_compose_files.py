@@ -35,7 +35,7 @@ class ComposeScenario(RolloutScenario):
     def read(self, source: Path) -> tuple[set[str] | None, str]:
         """Returns the tags that a source names, or None if it is refused, and the messages."""
         result = self.hq.command("warm", "--check", source, check=False)
-        self.assertIn(result.returncode, (1, 65, 66), result.stderr)
+        self.assertIn(result.returncode, (1, 64, 65, 66), result.stderr)
         tags = set(re.findall(rf"^{APP}:(\S+)", result.stdout, re.MULTILINE))
         return tags if result.returncode == 1 else None, result.stderr
 

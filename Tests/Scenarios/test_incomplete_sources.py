@@ -57,9 +57,9 @@ class Skipped(SourcesScenario):
 
     def test_an_image_that_another_source_names_is_not_skipped(self) -> None:
         top = self.project({"pod.yaml": POD, "op.yaml": f"kind: Operator\nspec: {{helperImage: {APP}}}\n"})
-        self.exits(0, "created revision 1", *RELEASE, top)
-        self.exits(0, "everything can", *CHECK, top)
-        self.exits(65, "--strict is set", *RELEASE, top, "--strict")
+        self.exits(0, "created revision 1", *RELEASE, top, "--from", f"{APP}:v2")
+        self.exits(0, "everything can", *CHECK, top, f"{APP}:v2")
+        self.exits(65, "--strict is set", *RELEASE, top, "--from", f"{APP}:v2", "--strict")
 
     def test_an_unknown_file_without_images_fails_only_a_check(self) -> None:
         top = self.project({"pod.yaml": POD, "nginx.conf": "types { image/png png; }\n"})

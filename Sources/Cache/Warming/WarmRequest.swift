@@ -16,10 +16,12 @@ package struct WarmRequest: Sendable {
     /// Why some sources, or parts of them, could not be read. The request has the content of the others.
     private(set) var failures: [CommandFailure] = []
     private var allWarnings: [SourceWarning] = []
+    /// The repositories of the images in arguments and lists, with which a user supplies a missing tag.
+    private var listedRepositories: Set<String> = []
 
     /// An image that one source skips is not left out if another names it.
     package var warnings: [SourceWarning] {
-        let named = Set(imageNames.flatMap { [$0.name, Self.repository(of: $0.name)] })
+        let named = listedRepositories.union(imageNames.map(\.name))
         // Overlays and values files repeat the warnings of what they share.
         var seen: Set<String> = []
         return allWarnings.filter { seen.insert($0.text).inserted }.map { warning in
@@ -174,6 +176,7 @@ package struct WarmRequest: Sendable {
             _ = try parser.parse("oci:\(text)")
             inferred.append(SelectorFile.Line(name: text, location: line.location))
         case .image(let text):
+            if !line.isForClients { listedRepositories.insert(Self.repository(of: text)) }
             if let selector = try TagSelector(text) {
                 _ = try parser.reference(selector.repository)
             } else {

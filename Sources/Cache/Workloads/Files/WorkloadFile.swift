@@ -105,7 +105,10 @@ package struct WorkloadFile: Sendable {
         }
         findings = found
         warnings = ordered(found.warnings).map { SourceWarning($0.kind, describe($0), image: $0.image) }
-        failures = found.failures + ordered(found.problems).map { CommandFailure(.badData, describe($0)) }
+        // A variable or a service may be missing only because another file cannot be read.
+        failures =
+            found.failures.isEmpty
+            ? ordered(found.problems).map { CommandFailure(.badData, describe($0)) } : found.failures
         var seen: Set<Image> = []
         images = found.images.filter {
             (found.problems.isEmpty || $0.file != nil) && seen.insert($0).inserted
