@@ -77,7 +77,7 @@ class DeliveryScenario(NameScenario):
         node: Node = self.node('[upstream]\nredirect_hosts = ["127.0.0.1"]\n' + self.start_registry(more))
         self.cache_old_build(node)
         self.move_tag(part, answer)
-        self.build(node, {"Cache-Control": "no-cache"})
+        self.build(node, {**MIRROR_PORT, "Cache-Control": "no-cache"})
         return node
 
     def assert_warm_fails(self, node: Node) -> None:
