@@ -199,9 +199,10 @@ import Upstream
         } _: { upstream in
             let settings = try RedirectedModuleTests.settings(upstream.url, loginAt: upstream.url)
             try await TestNode.running(hasLogin ? settings : TestNode.Settings(upstream.url)) { node in
-                _ = await node.get(path, headers: RedirectedModuleTests.insider)
+                let headers = hasLogin ? RedirectedModuleTests.insider : [:]
+                _ = await node.get(path, headers: headers)
                 node.clock.advance(seconds: 86_400)
-                let got = await node.get(path, headers: RedirectedModuleTests.insider)
+                let got = await node.get(path, headers: headers)
                 #expect(got.text == (hasLogin ? "v1.0.0\n" : "who are you?"))
                 #expect(upstream.count(path) == 2)
             }
