@@ -91,7 +91,8 @@ extension UpstreamHealth {
         let shortest = outageStart == nil ? policy.quiet : policy.quiet / 2
         var timeout = max(
             shortest, min(link.responseTime.map { $0 * 8 } ?? policy.signOfLife, policy.signOfLife))
-        if isAccepted, outageStart == nil {
+        let hasHung = if case .timeout(_, .waiting, _)? = failure?.cause { outageStart != nil } else { false }
+        if isAccepted, !hasHung {
             timeout = max(
                 policy.quiet + policy.signOfLife + (link.connectTime ?? .zero),
                 (link.responseTime ?? .zero) * 2)

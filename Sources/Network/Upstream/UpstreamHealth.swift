@@ -189,6 +189,8 @@ package struct UpstreamHealth: Sendable {
         case .receiving: link.receivingEnd = now + Self.receivingLifetime
         case .resolved: lastProgress = now - Self.measurementDelay
         case .measured(let roundTrip):
+            // A connection that has been quicker is the better measurement.
+            guard unconnectedSince != nil else { break }
             lastProgress = now
             link.connectTime = max(link.connectTime ?? .zero, roundTrip * 2)
         case .doubted(let delay):
@@ -218,6 +220,12 @@ package struct UpstreamHealth: Sendable {
         case .failed(let cause):
             if let since = exchange.connectingSince {
                 link.failedToConnect(cause, since: exchange.start, after: now - since, now: now)
+            }
+            // On a far link, the connect timeout ends a client's wait before its own timeout does.
+            if case .timeout(_, .connecting, _) = cause, !showsLife(since: exchange.start),
+                exchanges.values.contains(where: { $0.role == .client })
+            {
+                fallSilent(now: now)
             }
             switch exchange.role {
             case .request: return failed(cause, since: exchange.start, now: now)

@@ -206,7 +206,12 @@ package final class NamePuller: Sendable {
         if isCurrent { misses.forget(resource.name) }
         // An earlier request may predate a push that this client has seen, or may have been sent into an outage.
         let needsNewRequest = isCurrent || resource.revalidation == .everyRequest && !resource.isSilent
-        let earliest = needsNewRequest ? clock.now : resource.lastRecovery
+        var earliest = needsNewRequest ? clock.now : resource.lastRecovery
+        if resource.isMutable, !resource.isSilent {
+            // A request that has been pending for long may be stuck, while a new one would be answered.
+            let recently = clock.now - .seconds(5)
+            earliest = max(earliest ?? recently, recently)
+        }
         var requester = await resource.requester()
         while true {
             let question = Query(name: resource.name, requester: requester, isCurrent: isCurrent)

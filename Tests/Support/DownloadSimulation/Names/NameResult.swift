@@ -64,7 +64,7 @@ struct NameResult: Sendable {
         // A late response from before the outage is a sign of life, and a server that was slow gets more time.
         guard phase.condition != .hanging, span.lowerBound - phase.span.lowerBound > 15 else { return nil }
         var limit = max(2.5, 2 * longestConnection)
-        if phase.condition != .blackHole { limit = scenario.connectTime + scenario.roundTrip }
+        if phase.condition != .blackHole { limit = 1 + scenario.connectTime + scenario.roundTrip }
         return duration > limit + 0.01 ? "the limit is \(limit) s" : nil
     }
 }
