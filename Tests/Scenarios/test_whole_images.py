@@ -14,6 +14,7 @@ from docker_model import Docker29, PullError
 from harness import Node, Scenario, wait_until
 from machines import Machine
 from requirements import needs_root, needs_tools
+from story_clients import skopeo
 from upstreams import INDEX, MANIFEST, Registry, descriptor, digest_of
 from wan import inside
 
@@ -173,21 +174,21 @@ class ChoiceOfABuild(Scenario):
 
 
 @needs_root
-@needs_tools("systemd-root/.stamp")
+@needs_tools("systemd-root/.stamp", "clients/usr/bin/skopeo")
 class RealClients(Scenario):
     """Debian's clients, none of which needs the attestation. `Commands` has a model of docker 29."""
 
     PULLS = (
         "docker pull {image}",
-        "podman pull --tls-verify=false {image}",
+        "podman --storage-driver vfs pull --tls-verify=false {image}",
         "ctr --namespace test image pull --plain-http --snapshotter native {image}",
-        "skopeo copy --src-tls-verify=false docker://{image} dir:{name}",
     )
 
     def test_they_pull_offline_what_the_table_says(self) -> None:
         machine = Machine(self, "client")
-        machine.run("systemctl start containerd docker")
-        with inside(f"/proc/{machine.pid}/ns/net"):
+        machine.run("systemctl start containerd docker && podman --storage-driver vfs image ls")
+        network = f"/proc/{machine.pid}/ns/net"
+        with inside(network):
             registry = self.serve(Registry())
             node = self.node(WITHOUT_COMPLETION + registry.table("r.test"))
             fill(node, registry)
@@ -196,14 +197,27 @@ class RealClients(Scenario):
             updated = Build(registry, "updated", "2")
             request(node, "updated", updated.own)
         registry.down = True
+        expected = {name: row.is_runnable for name, row in TABLE.items()} | {"updated": True}
         for pull in self.PULLS:
 
             def succeeds(name: str, pull: str = pull) -> bool:
-                command = pull.format(image=f"127.0.0.1:{node.port}/r.test/{name}:1", name=name)
-                return machine.run(f"{command} && echo pulled", check=False).endswith("pulled\n")
+                command = pull.format(image=f"127.0.0.1:{node.port}/r.test/{name}:1")
+                text = machine.run(f"{command} && echo pulled", check=False)
+                print(command, *text.splitlines()[-2:], sep="\n  ", flush=True)
+                return text.endswith("pulled\n")
 
-            self.assertEqual(each(succeeds), {name: row.is_runnable for name, row in TABLE.items()}, pull)
-            self.assertTrue(succeeds("updated"), pull)
-        for listing in "docker image ls --digests", "podman image inspect $(podman image ls -q)", "ctr --namespace test image ls":
+            self.assertEqual(each(succeeds, expected), expected, pull)
+        for listing in "docker image ls --digests", "podman --storage-driver vfs image ls --format json", "ctr --namespace test image ls":
             self.assertIn(updated.digest, machine.run(listing))
-        self.assertIn(digest_of(machine.get("updated/manifest.json")), updated.own[0])
+
+        def copies(name: str) -> bool:
+            with inside(network):
+                try:
+                    skopeo("--src-tls-verify=false", f"docker://127.0.0.1:{node.port}/r.test/{name}:1", f"dir:{node.folder}/copy-{name}")
+                except SystemExit as failure:
+                    print(failure, flush=True)
+                    return False
+            return True
+
+        self.assertEqual(each(copies, expected), expected)
+        self.assertIn(digest_of((node.folder / "copy-updated/manifest.json").read_bytes()), updated.own[0])
