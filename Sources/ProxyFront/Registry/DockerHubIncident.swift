@@ -1,4 +1,5 @@
 import ChunkStore
+import HTTPFront
 import Logging
 import OCI
 import OCIClient
@@ -57,13 +58,27 @@ final class DockerHubIncident: Sendable {
         async
         -> Bool
     {
-        guard mayAffect(upstream), await wasPublic(repository, cached) else { return false }
-        return await affects(upstream)
+        guard mayAffect(upstream), await wasPublic(repository, cached), await affects(upstream) else {
+            return false
+        }
+        lastRefusal.withLock { $0 = clock.now }
+        logger.problems.set(problems, for: Self.problemSource)
+        return true
     }
 
-    /// Returns whether the upstream is Docker Hub, and refuses the official image too.
-    func affects(_ upstream: RegistryUpstream) async -> Bool {
-        guard mayAffect(upstream) else { return false }
+    /// Returns the error for a request. During an incident, it does not tell a child node that a refusal is the registry's
+    /// answer, because the child may have public content that this node lacks.
+    func review(_ error: RegistryError, for admitted: AdmittedRequest) async -> RegistryError {
+        guard admitted.isFromNode, error.headers[NodeHeaders.cause] == NodeHeaders.refusedCause,
+            mayAffect(admitted.upstream), await affects(admitted.upstream)
+        else { return error }
+        var error = error
+        error.headers.remove(NodeHeaders.cause)
+        return error
+    }
+
+    /// Returns whether Docker Hub refuses the official image too.
+    private func affects(_ upstream: RegistryUpstream) async -> Bool {
         let isRefused = try? await checks.value(for: upstream.host, within: Self.timeout, clock: clock) {
             await self.check(upstream)
         }
@@ -97,13 +112,11 @@ final class DockerHubIncident: Sendable {
             served(by: .dockerHub)
             return false
         } catch {
+            guard FetchFailure.upstream(error).needsAuthentication, case .refused(let refusal) = error else {
+                return false
+            }
             // A company's mirror may always refuse the images that it does not have.
-            guard FetchFailure.upstream(error).needsAuthentication, case .refused(let refusal) = error,
-                !upstream.mirrors.contains(where: { $0.origin.authority == refusal.upstream })
-            else { return false }
+            return !upstream.mirrors.contains { $0.origin.authority == refusal.upstream }
         }
-        lastRefusal.withLock { $0 = clock.now }
-        logger.problems.set(problems, for: Self.problemSource)
-        return true
     }
 }

@@ -3,7 +3,6 @@ import GoProxyCore
 import OCIClient
 import PullThrough
 import RegistryCore
-import Routing
 import Support
 import Upstream
 
@@ -29,13 +28,7 @@ extension RegistryResource {
     /// Looks the resource up as recently as the request demands.
     func answer(from names: NamePuller, cached: NamedContent?) async -> NamedResult {
         if admitted.needsCurrent { return await names.currentAnswer(self, cached: cached) }
-        let result = await names.answer(self, cached: cached, isRefresh: admitted.request.wantsRenewal)
-        // A child node may have what this one lacks, and serves it only in an outage.
-        guard admitted.isFromNode, case .failed(let failure, _) = result,
-            verdict(ofResponse: failure) == .refused,
-            await incident.affects(registry)
-        else { return result }
-        return .failed(.upstream(.unable(upstream: upstream, reason: "it refuses all anonymous requests")))
+        return await names.answer(self, cached: cached, isRefresh: admitted.request.wantsRenewal)
     }
 
     var upstream: String { admitted.repository.registry.text }
@@ -72,10 +65,9 @@ extension RegistryResource {
     }
 
     func refusesEverybody(whileCached cached: Reference?) async -> Bool {
-        await incident.excuses(admitted.repository, at: registry, whileCached: cached)
+        await incident.excuses(
+            admitted.repository, at: connection?.upstream ?? admitted.upstream, whileCached: cached)
     }
-
-    private var registry: RegistryUpstream { connection?.upstream ?? admitted.upstream }
 
     /// Nil on a client node, whose `DirectRegistries` know whether the site and the registry respond.
     var connection: RegistryConnection? {

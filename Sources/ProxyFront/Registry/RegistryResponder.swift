@@ -23,6 +23,7 @@ public final class RegistryResponder: Responder {
     private let access: any AccessControl
     private let source: any RegistrySource
     private let names: NamePuller
+    private let incident: DockerHubIncident
     package let manifests: ManifestEndpoint
     package let blobs: BlobEndpoint
     let lookup: ImageLookup
@@ -73,7 +74,7 @@ public final class RegistryResponder: Responder {
                 timeout: settings.refreshTimeout, missFor: settings.missFor,
                 missForAtLeast: settings.missForAtLeast ?? settings.missFor,
                 missesAtMost: settings.missesAtMost), coordinator: coordinator, logger: logger)
-        let incident = DockerHubIncident(
+        incident = DockerHubIncident(
             source: source, coordinator: coordinator, isEnabled: settings.servesWhenRefused, logger: logger)
         connections?.followNeighbors(coordinator.outages)
         let deliveries = FailedDeliveries(clock: coordinator.monotonicClock)
@@ -352,7 +353,7 @@ public final class RegistryResponder: Responder {
             }
             return try await response(to: admitted)
         } catch {
-            return refused(error, admitted)
+            return refused(await incident.review(error, for: admitted), admitted)
         }
     }
 
