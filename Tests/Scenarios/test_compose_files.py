@@ -122,7 +122,7 @@ class AgainstCompose(ComposeScenario):
         wanted = set().union(*resolved.values())
 
         def requested() -> set[str]:
-            return {path.rpartition("/")[2] for _, path, _ in list(self.source.requests) if "/manifests/" in path}
+            return {path.partition("?")[0].rpartition("/")[2] for _, path, _ in list(self.source.requests) if "/manifests/" in path}
 
         wait_until(lambda: requested() >= wanted, "the node requests the same images")
         self.assertEqual(requested(), wanted)
