@@ -3,6 +3,7 @@
 import json
 import socket
 from collections.abc import Callable
+from http.client import IncompleteRead
 from typing import Any
 
 from client_nodes import OPEN_TO_CLIENTS, ClientNodeScenario, problems
@@ -119,6 +120,20 @@ class OneNode(DeliveryScenario):
         self.recover()
         wait_until(lambda: self.build(node) == NEW_BUILD, "the new build is served")
         self.assertNotIn(PROBLEM, problems(node))
+
+    def test_a_layer_that_keeps_breaking_off_gives_the_previous_build(self) -> None:
+        node = self.node(self.start_registry())
+        self.cache_old_build(node)
+        large = Image("large", bytes(50_000))
+        self.publish(large)
+        headers = {"Content-Length": "50000", "Connection": "close"}
+        self.fail_requests(lambda request: large.layer_digest in request.path and (200, headers, bytes(100)))
+        with self.assertRaises(IncompleteRead):
+            self.build(node)
+        wait_until(lambda: node.ask("GET", f"/v2/{HOST}/app/manifests/1").body == Index(OLD).manifest, "the old build is served")
+        self.recover()
+        wait_until_cleared(node, PROBLEM)
+        self.assertEqual(self.build(node), Index(large).digest)
 
     def test_a_refused_redirect_or_a_tls_error_never_gives_the_previous_build(self) -> None:
         plain = self.serve(Registry())
