@@ -168,7 +168,8 @@ extension UpstreamHealth {
 
     private var connectDeadline: Instant? {
         guard let since = unconnectedSince, let timeout = link.connectTimeout else { return nil }
-        let deadline = max(since, lastProgress ?? since) + timeout * Self.failFastFraction
+        let wait = max(timeout * Self.failFastFraction, min(link.connectionAllowance, timeout))
+        let deadline = max(since, lastProgress ?? since) + wait
         return max(deadline, link.receivingEnd ?? deadline)
     }
 

@@ -86,6 +86,8 @@ package struct UpstreamHealth: Sendable {
         /// Since when the transport has been looking for a connection, until the server has accepted any.
         var connectingSince: Instant?
         var isConnected = false
+        /// The time in which its own connection was opened.
+        var newConnection: ClosedRange<Instant>?
         /// When a probe was last sent on its behalf.
         var probed: Instant?
     }
@@ -175,9 +177,9 @@ package struct UpstreamHealth: Sendable {
             link.connectTimeout = timeout
             if exchanges[id]?.connectingSince == nil { exchanges[id]?.connectingSince = now }
         case .connected(let id, let isNew):
-            // An attempt that has lasted through a silence has waited for the link, and not for round trips.
-            if isNew, silenceEnd == nil, let since = exchanges[id]?.connectingSince {
-                link.connectTime = now - since
+            if isNew, let since = exchanges[id]?.connectingSince {
+                exchanges[id]?.newConnection = since...now
+                if silenceEnd == nil { link.connectTime = now - since }
             }
             exchanges[id]?.isConnected = true
             connected(now: now)
@@ -190,7 +192,8 @@ package struct UpstreamHealth: Sendable {
         case .resolved: lastProgress = now - Self.measurementDelay
         case .measured(let roundTrip):
             // A connection that has been quicker is the better measurement.
-            guard unconnectedSince != nil else { break }
+            let signs = [link.lastConnection, lastAnswer].compactMap(\.self)
+            guard let lastMeasurement, signs.allSatisfy({ $0 < lastMeasurement }) else { break }
             lastProgress = now
             link.connectTime = max(link.connectTime ?? .zero, roundTrip * 2)
         case .doubted(let delay):
@@ -215,14 +218,20 @@ package struct UpstreamHealth: Sendable {
             let duration = now - exchange.start
             if case .request = exchange.role, isTimed { link.record(responseTime: duration) }
             if exchange.role == .probe, !reportsConnections, silenceEnd == nil { link.connectTime = duration }
+            if silenceEnd != nil, let opening = exchange.newConnection {
+                // The attempt may have waited for the link's return, but a connection takes four round trips at most.
+                link.connectTime = min(
+                    opening.upperBound - opening.lowerBound, (now - opening.upperBound) * 4)
+            }
             answered(now: now)
             return []
         case .failed(let cause):
             if let since = exchange.connectingSince {
                 link.failedToConnect(cause, since: exchange.start, after: now - since, now: now)
             }
-            // On a far link, the connect timeout ends a client's wait before its own timeout does.
-            if case .timeout(_, .connecting, _) = cause, !showsLife(since: exchange.start),
+            // On a far link, the transport's timeouts end a client's wait before its own does.
+            if cause.isNobodyThere, now - exchange.start >= policy.quiet + policy.signOfLife,
+                !showsLife(since: exchange.start),
                 exchanges.values.contains(where: { $0.role == .client })
             {
                 fallSilent(now: now)

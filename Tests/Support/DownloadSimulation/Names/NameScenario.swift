@@ -67,8 +67,8 @@ struct NameScenario: Sendable {
     }
 
     private func condition(_ random: inout SeededRandom) -> Condition {
-        // A pull may wait a second for an earlier request, and needs a connection and two requests.
-        let spare = 13.5 - connectTime - 2 * roundTrip
+        // After an outage, a pull waits for a probe, and then needs a connection and two requests.
+        let spare = max(0, 13.5 - 2 * connectTime - 3 * roundTrip)
         return random.pick([
             .healthy(delay: 0), .healthy(delay: random.number(0...spare)),
             .healthy(delay: random.number(0...spare)),

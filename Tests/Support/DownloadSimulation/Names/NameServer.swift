@@ -69,8 +69,9 @@ final class NameServer: UpstreamTransport {
         case .quotaUsedUp where request.url.path == "/content": status = 429
         default: break
         }
+        let isInTime = now + delay < deadline
         try await sleep(min(delay, deadline - now))
-        guard now < deadline else {
+        guard isInTime else {
             throw .timeout(upstream: name, phase: .waiting, after: .seconds(timeout))
         }
         idle.withLock { $0.append(now) }
