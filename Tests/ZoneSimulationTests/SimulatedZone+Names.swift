@@ -49,12 +49,19 @@ extension SimulatedZone {
     /// An answer that a fast clock has dated looks like a later rollback once that clock is right again
     /// (`NameOrderTests.correctedClockLooksLikeRollback`). Nothing shows that afterward, so it is recorded here.
     private func take(_ answer: Answer, for tag: Int, at node: SimulatedNode) {
-        if let own = node.answers[tag], isMisdated(answer, beyond: own) { unordered.insert(own.image) }
+        if let own = node.answers[tag], isMisdated(answer, beyond: own, at: node) {
+            unordered.insert(own.image)
+        }
         node.answers[tag] = answer
     }
 
-    private func isMisdated(_ older: Answer, beyond newer: Answer) -> Bool {
-        older.observed < newer.observed && older.observed + older.dateError > newer.observed + newer.dateError
+    /// Whether the older answer has a later date than the newer one really has, and that date does not lie in the
+    /// future by the true time, or by the clocks that have measured the newer answer's age.
+    private func isMisdated(_ older: Answer, beyond newer: Answer, at node: SimulatedNode) -> Bool {
+        let date = older.observed + older.dateError
+        let age = newer.record.observation(at: node.clock(at: time)).estimatedAge ?? 0
+        let latest = max(time, newer.observed + newer.dateError + age)
+        return older.observed < newer.observed && newer.observed < date && date <= latest
     }
 
     private func observation(_ tag: Int, at node: SimulatedNode) -> NameObservation? {
@@ -89,7 +96,17 @@ extension SimulatedZone {
         answer.record.note(replaces: AnswerID(rawValue: own.image))
         if answer.image == own.image {
             (answer.isSecondHand, answer.observed) = (own.isSecondHand, max(own.observed, answer.observed))
-        } else if answer.observed < own.observed, !wasRolledBack(tag), !isMisdated(answer, beyond: own) {
+        } else if answer.observed < own.observed, !wasRolledBack(tag),
+            !isMisdated(answer, beyond: own, at: node)
+        {
+            // An earlier misdated answer has left its false order in the history.
+            if unordered.contains(own.image), chosen.replaced.contains(AnswerID(rawValue: own.image)) {
+                return answer
+            }
+            details = """
+                at \(time), a node whose clock is off by \(node.clockError) gave up an answer of \(own.observed) \
+                (off by \(own.dateError)) for one of \(answer.observed) (off by \(answer.dateError))
+                """
             throw .tagMovedBackward
         }
         return answer

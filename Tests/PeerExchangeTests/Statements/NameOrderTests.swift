@@ -110,6 +110,12 @@ import Testing
         #expect(try late.follows(early, at: Self.hour) == Self.new)
     }
 
+    @Test func nodeWithoutClockDoesNotFollowClockThatIsYearsAhead() throws {
+        var late = Self.node((Self.new, 3))
+        late.reboot(at: Self.hour, clockError: -Self.epoch)
+        #expect(try late.follows(Self.node(error: 5 * Self.year, (Self.old, 2)), at: Self.hour) == Self.new)
+    }
+
     /// No rule can decide this case: the statements are the same, and the upstream's last answer differs.
     @Test func correctedClockLooksLikeRollback() throws {
         var fast = Self.node(error: 20 * Self.minute, (Self.old, 2))

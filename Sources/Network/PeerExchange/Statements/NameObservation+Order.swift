@@ -44,16 +44,19 @@ extension NameObservation {
     /// Whether plausible dates show that this answer is the later one, after a reboot has erased an exact age.
     ///
     /// A clock that is always fast or slow gives a wrong date, but the right age. A clock that was reset gives a wrong
-    /// age, but the right date. So both must agree, and a date without an age needs another clock that has passed it.
+    /// age, but the right date. So both must agree, and a date without an age needs a clock that has passed it.
     private func isNewerByDates(than other: NameObservation) -> Bool {
         guard maximumAge == nil || other.maximumAge == nil, !isDatedOnly, !other.isDatedOnly else {
             return false
         }
         if let estimatedAge, let otherAge = other.estimatedAge {
-            return estimatedAge < otherAge && checked > other.checked
+            let isAhead = maximumAge == nil && checked > other.checked + otherAge + Self.clockTolerance
+            return estimatedAge < otherAge && checked > other.checked && !isAhead
         }
         guard let now = clock ?? other.clock, ClockReading.isPlausible(other.checked) else { return false }
-        return checked <= now && checked > other.checked + Self.clockTolerance
+        // That clock may be the one that gave the date, and a lead of months is more likely its error.
+        let longestLead: Int64 = 90 * 86_400_000
+        return checked <= now && (Self.clockTolerance + 1...longestLead).contains(checked - other.checked)
     }
 
     /// What the observer's wall clock would show now.
