@@ -253,9 +253,10 @@ package final class DownloadReader: BodyProducer {
 
     private func step(from position: Int64, of relay: Relay, reader: UInt64) async throws -> Step {
         if let ingest = download.ingest, position < relay.base, download.isSubscribed(reader),
-            untrustedRest(from: position) == nil
+            download.request.expected == nil || untrustedRest(from: position) == nil
         {
-            return .send(try await last(position..<min(end ?? .max, relay.base), of: ingest))
+            let part = try await last(position..<min(end ?? .max, relay.base), of: ingest)
+            return try await send(part, at: position, of: relay, reader: reader)
         }
         if let end, start > 0 || end != head.total, download.window == nil,
             !relay.isVerified(from: position, for: reader),
@@ -267,14 +268,26 @@ package final class DownloadReader: BodyProducer {
         guard var bytes = try await relay.next(reader, from: position, holdback: holdback) else {
             return .end
         }
-        guard untrustedRest(from: position) == nil else {
-            throw FetchFailure.store(
-                "a range from an untrusted peer cannot be verified, because the store is full")
-        }
         if let end, Int64(bytes.readableBytes) > end - position {
             bytes.moveWriterIndex(to: bytes.readerIndex + Int(end - position))
         }
-        return .send(.bytes(bytes))
+        return try await send(.bytes(bytes), at: position, of: relay, reader: reader)
+    }
+
+    /// Withholds the end of an untrusted range that cannot be fetched alone, and skips the rest of the body, so that the
+    /// relay gets to its verification.
+    private func send(_ part: BodyPart, at position: Int64, of relay: Relay, reader: UInt64) async throws
+        -> Step
+    {
+        guard position + part.byteCount == end, untrustedRest(from: position) != nil else {
+            return .send(part)
+        }
+        download.handle(.wantsAll)
+        var skipped = max(position + part.byteCount, relay.base)
+        while let bytes = try await relay.next(reader, from: skipped, holdback: holdback) {
+            skipped += Int64(bytes.readableBytes)
+        }
+        return .send(part)
     }
 }
 
