@@ -138,7 +138,8 @@ class Git(Scenario):
         self.server.hook = lambda request: time.sleep(60)
         for limit in 4, 1:
             start = time.monotonic()
-            self.assertEqual(versions(), [b"v1.0.0", b"v1.1.0"])
+            reply = self.expect(self.edge.ask("GET", "/corp.test/lib/@v/list"), 200)
+            self.assertEqual((reply.body.split(), "Warning" in reply.headers), ([b"v1.0.0", b"v1.1.0"], True))
             self.assert_budget(time.monotonic() - start, limit)
 
     def test_git_uses_the_proxy(self):

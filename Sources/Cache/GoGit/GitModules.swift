@@ -167,7 +167,7 @@ package final class GitModules: UpstreamTransport {
     ) async throws(GitFailure) -> UpstreamResponse {
         let pace = configuration.isThrifty ? request.bandwidth.map { GitThrottle($0) } : nil
         return try await clone.reading { () async throws(GitFailure) -> UpstreamResponse in
-            let refs = try await self.refs(for: asked, home, clone, pace, needsCurrent: request.needsCurrent)
+            let refs = try await self.refs(for: asked, home, clone, pace, request)
             let module = GitModule(
                 module: home, clone: clone, refs: refs, pace: pace, timeout: configuration.timeout)
             defer { if !configuration.isThrifty { clone.complete(module.refs) } }
@@ -201,11 +201,12 @@ package final class GitModules: UpstreamTransport {
 
     /// Returns the refs needed for a request: the last known refs if they contain the requested version,
     /// otherwise the server's current refs.
-    /// - Parameter needsCurrent: whether to fail, instead of using the last known refs, if the server does not answer.
+    /// The last known refs also stand in if the server does not answer, unless the request rules that out.
     private func refs(
         for asked: GoRequest, _ home: RepositoryModule, _ clone: GitClone, _ pace: GitThrottle?,
-        needsCurrent: Bool
+        _ request: UpstreamRequest
     ) async throws(GitFailure) -> GitRefs {
+        let needsCurrent = request.needsCurrent
         let known = await clone.known()
         if let known, let version = asked.version, await has(version, known, home, clone) { return known }
         let host = clone.remote.host
@@ -227,6 +228,7 @@ package final class GitModules: UpstreamTransport {
         } catch {
             note(error, of: clone.remote)
             switch error {
+            case .slow where request.isRevalidation: throw error
             case .unreachable:
                 backingOff.note(error, of: clone.remote, pause: Self.backOffFor)
                 fallthrough

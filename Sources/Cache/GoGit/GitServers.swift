@@ -12,12 +12,18 @@ final class GitServers: Sendable {
 
         let http: any UpstreamTransport
 
+        func directAddress(of origin: UpstreamOrigin) async -> NetworkAddress? {
+            await http.directAddress(of: origin)
+        }
+
         func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
             let origin = request.url.origin
             let start = ContinuousClock.now
             var isAnswered = false
             if origin.scheme == .https {
-                isAnswered = (try? await http.probe(Upstream(base: request.url))) != nil
+                isAnswered =
+                    (try? await http.probe(Upstream(base: request.url), reportingTo: request.connection))
+                    != nil
             } else if let address = await http.directAddress(of: origin) {
                 isAnswered = await http.answersHandshake(at: address, port: origin.port)
             }
@@ -47,11 +53,21 @@ final class GitServers: Sendable {
                 pool.recordAnswer(of: server)
                 result.fulfil(.success(value))
             } catch {
+                switch error {
+                case .refused, .notFound: pool.recordAnswer(of: server)
+                case .unreachable, .slow, .unable, .damaged: break
+                }
                 result.fulfil(.failure(error))
             }
         }
         let watching = Task {
-            try await pool.waitForSilence(of: [server], since: .now)
+            let start = ContinuousClock.now
+            if !pool.areSilent([server]) {
+                // git reports no progress, so a connection of the node's own shows how far the server is.
+                try await Task.sleep(for: .milliseconds(250))
+                pool.connectAhead(to: server)
+            }
+            try await pool.waitForSilence(of: [server], since: start)
             result.fulfil(.failure(.slow("\(remote.server) has stopped responding")))
         }
         defer { watching.cancel() }

@@ -110,7 +110,8 @@ extension UpstreamHealth {
         if isDue(link.slowFailures.map { $0.upperBound + LinkHistory.slowFailureLifetime }, now) {
             link.slowFailures = nil
         }
-        isOverdue = isDue(connectDeadline, now)
+        let unconnectedSince = unconnectedSince
+        isOverdue = isDue(unconnectedSince.flatMap(connectDeadline), now)
         // The exchanges are ordered, so that the effects do not depend on hashing.
         for (id, exchange) in exchanges.sorted(by: { $0.key < $1.key }) {
             switch exchange.role {
@@ -118,7 +119,11 @@ extension UpstreamHealth {
                 guard isDue(exchange.start + delay, now) else { continue }
                 exchanges[id]?.probed = now
                 effects += probeUnlessAnswered(since: exchange.start, now: now)
-            case .client where silenceEnd == nil: effects += advanceClient(id, exchange, to: now)
+            case .client where silenceEnd == nil:
+                if unconnectedSince != nil {
+                    effects += measureIfLate(since: quietStart(of: exchange), now: now)
+                }
+                effects += advanceClient(id, exchange, to: now)
             default: continue
             }
         }
@@ -129,14 +134,19 @@ extension UpstreamHealth {
         return effects
     }
 
+    /// Returns since when a client has had no sign of life.
+    private func quietStart(of client: Exchange) -> Instant {
+        guard let lastSign, lastSign >= client.start else { return client.start }
+        return lastSign + Self.signLifetime
+    }
+
     /// Probes the upstream after half of the timeout, and presumes it silent after all of it.
     private mutating func advanceClient(_ id: Int, _ client: Exchange, to now: Instant) -> [Effect] {
-        var quietStart = client.start
-        if let lastSign, lastSign >= client.start { quietStart = lastSign + Self.signLifetime }
+        let quietStart = quietStart(of: client)
         let isAccepted = link.lastConnection.map { $0 >= quietStart } ?? false
         let timeout = silenceTimeout(isAccepted: isAccepted)
         let probeDelay = min(silenceTimeout(isAccepted: false) / 2, policy.quiet)
-        var effects = measureIfLate(since: quietStart, now: now)
+        var effects: [Effect] = []
         var probed = [client.probed, lastProbe].compactMap(\.self).first { $0 >= quietStart }
         if probed == nil, isDue(quietStart + probeDelay, now) {
             effects += probe(now: now)
@@ -155,7 +165,6 @@ extension UpstreamHealth {
     private mutating func measureIfLate(since start: Instant, now: Instant) -> [Effect] {
         guard link.connectionAllowance < Self.measurementDelay,
             lastMeasurement.map({ now - $0 >= Self.connectionCheckInterval }) ?? true,
-            unconnectedSince != nil,
             isDue(start + Self.measurementDelay, now)
         else { return [] }
         lastMeasurement = now
@@ -166,8 +175,8 @@ extension UpstreamHealth {
         lastProbe.map { $0 + (isProbing ? Self.pendingProbeInterval : Self.probeInterval) }
     }
 
-    private var connectDeadline: Instant? {
-        guard let since = unconnectedSince, let timeout = link.connectTimeout else { return nil }
+    private func connectDeadline(since: Instant) -> Instant? {
+        guard let timeout = link.connectTimeout else { return nil }
         let wait = max(timeout * Self.failFastFraction, min(link.connectionAllowance, timeout))
         let deadline = max(since, lastProgress ?? since) + wait
         return max(deadline, link.receivingEnd ?? deadline)

@@ -68,7 +68,7 @@ package struct UpstreamHealth: Sendable {
         case silenceUsed
         /// A caller needs to know now whether the upstream answers.
         case probeWanted
-        /// A request to another upstream has been waiting since then, and its client may need this one next.
+        /// A client has been waiting for another upstream since then, and may need this one next.
         case connectionCheckWanted(since: Instant)
         case timer
     }

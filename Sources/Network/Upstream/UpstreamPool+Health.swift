@@ -56,14 +56,15 @@ extension UpstreamPool {
         monitor.handle(.ended(monitor.begin(.client, since: clock.now), .answered(isTimed: false)))
     }
 
-    /// Opens a connection for a request that will follow soon, unless there probably is one.
+    /// Opens a connection for a request that will follow soon, unless there probably is one. A failure starts no
+    /// outage, because only the request can tell.
     package func connectAhead(to upstream: Upstream) {
         let monitor = monitor(of: upstream)
         let health = monitor.health
         guard !health.state.isFailing, !health.hasAnswered(since: clock.now - Self.connectionLifetime) else {
             return
         }
-        monitor.handle(.probeWanted)
+        monitor.handle(.connectionCheckWanted(since: clock.now))
     }
 
     /// Probes the upstream now, whatever its state.

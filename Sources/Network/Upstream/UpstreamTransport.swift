@@ -74,6 +74,8 @@ public struct UpstreamRequest: Sendable {
     package var ownHeaders: [String: String] = [:]
     /// Whether a parent or a git clone must not answer from its cache. `UpstreamPool` sets it for a `CurrentLookup`.
     package var needsCurrent = false
+    /// Whether the sender has an earlier response, so that a Git clone must not stand in for a slow or silent server.
+    package var isRevalidation = false
     /// Whether the request is a health probe, which uses a short timeout.
     package var isProbe = false
     /// How long a request with no alternative source waits for the end of an outage. If nil, it fails
@@ -201,7 +203,8 @@ extension UpstreamTransport {
         try await probe(upstream, reportingTo: nil)
     }
 
-    func probe(_ upstream: Upstream, reportingTo connection: ConnectionAttempt?) async throws(UpstreamFailure)
+    package func probe(_ upstream: Upstream, reportingTo connection: ConnectionAttempt?)
+        async throws(UpstreamFailure)
     {
         let location = upstream.probe.isEmpty ? upstream.base : upstream.base.appending(upstream.probe)
         var request = UpstreamRequest(location, limit: Int64(UpstreamErrorResponse.bodyLimit))

@@ -22,7 +22,10 @@ extension ModuleSources {
 
     /// Downloads a small file from the first upstream that has it.
     /// - Parameter mayWait: whether to wait for an upstream in backoff, because nothing else can be served.
-    func download(_ resource: GoResource, limit: Int64, mayWait: Bool, demand: Demand = .requested)
+    func download(
+        _ resource: GoResource, limit: Int64, mayWait: Bool, isRevalidation: Bool = false,
+        demand: Demand = .requested
+    )
         async throws(UpstreamFailure)
         -> ModuleDownload
     {
@@ -34,6 +37,7 @@ extension ModuleSources {
             var request = UpstreamRequest(upstream.base.appending(resource.path), limit: limit)
             request.keptFrom = asked.keptFrom
             request.failsFast = true
+            request.isRevalidation = isRevalidation
             (request.timeout, request.restDeadline) = (responseTimeout, deadline)
             if demand == .guessed { request.ownHeaders["Disable-Module-Fetch"] = "true" }
             let answer: BufferedResponse

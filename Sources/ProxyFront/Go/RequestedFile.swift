@@ -70,7 +70,7 @@ struct RequestedFile: NamedResource {
             // go also lists every parent path of a module, and waits for all responses although it needs only one.
             if resource.namesVersions, cached == nil, early == nil { try await failIfDown() }
             return try await fromUpstream(
-                lookup, early: early, mayWait: cached == nil && !resource.namesVersions)
+                lookup, early: early, isCached: cached != nil)
         } catch {
             let failure = FetchFailure(error)
             // An unverified file from a peer is better than none.
@@ -91,12 +91,15 @@ struct RequestedFile: NamedResource {
     }
 
     /// - Parameter early: the upstream's response, if it was read ahead.
-    private func fromUpstream(_ lookup: SumCheck.Pending?, early: ModuleDownload?, mayWait: Bool) async throws
+    private func fromUpstream(_ lookup: SumCheck.Pending?, early: ModuleDownload?, isCached: Bool)
+        async throws
         -> NamedContent
     {
         let received =
             if let early { early } else {
-                try await sources.download(resource, limit: resource.limit, mayWait: mayWait)
+                try await sources.download(
+                    resource, limit: resource.limit, mayWait: !isCached && !resource.namesVersions,
+                    isRevalidation: isCached)
             }
         let (answer, origin) = (received.response, received.origin)
         let (verified, sum) = try await verify(answer.bytes, from: origin, lookup)

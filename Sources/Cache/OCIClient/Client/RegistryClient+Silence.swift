@@ -33,7 +33,8 @@ extension RegistryClient {
         repeat {
             try await direct.site.waitUntilDown()
             try await pool.waitForSilence(
-                of: directConnection(repository)?.upstreams ?? [], since: pool.clock.now)
+                of: directConnection(repository)?.upstreams ?? [],
+                since: max(start, pool.clock.now - .seconds(1)))
             try await pool.clock.sleep(until: start + Self.siteRetrial, tolerance: nil)
         } while !direct.site.isDown()
     }

@@ -57,6 +57,9 @@ package final class NamePuller: Sendable {
     private let misses: ScopedNegativeCache
     let refusals: PersistentNegativeCache
     private let questions: SharedRequests<Query, Result<NamedContent, FetchFailure>>
+    /// When the request was sent whose slow answer a name has last stored.
+    private let slowAnswers = Mutex(
+        ExpiringCache<ReferenceName, (digest: Digest, sent: ContinuousClock.Instant)>(limit: 256))
     let clock: any MonotonicClock
 
     package init(_ settings: Settings, coordinator: FetchCoordinator, logger: Logger) {
@@ -270,6 +273,13 @@ package final class NamePuller: Sendable {
             if let pushed = coordinator.lastPassedPush(of: resource.name), pushed > start {
                 await coordinator.expire(resource.name, unless: nil)
             }
+            if isStored, resource.isMutable, clock.now - start > .seconds(1) {
+                slowAnswers.withLock {
+                    $0.set(
+                        (content.reference.digest, start), for: resource.name,
+                        until: clock.now + .seconds(300))
+                }
+            }
             if isStored { resource.stored(content, as: requester) }
             return .success(content)
         } catch {
@@ -298,6 +308,8 @@ package final class NamePuller: Sendable {
         guard resource.isMutable, clock.now - start > .seconds(1),
             let current = try? await coordinator.store.peekReference(resource.name)
         else { return false }
+        let other = slowAnswers.withLock { $0.value(for: resource.name, now: clock.now) }
+        if let other, other.digest == current.digest, other.sent < start { return false }
         return !current.isFromPeers && current.digest != cached?.reference.digest
     }
 
