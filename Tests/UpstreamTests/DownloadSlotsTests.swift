@@ -33,7 +33,7 @@ struct DownloadSlotsTests {
             try await waitUntil { upstream.asked.count == 1 }
             let (second, third) = (Task { try await get("second") }, Task { try await get("third") })
             // Both wait for a slot, not in the HTTP client, where the connect timeout would apply.
-            try await clock.waitForSleepers(2)
+            try await waitUntil { clock.pendingSleeps.count { $0 == .seconds(60) } == 2 }
             clock.advance(by: .seconds(3600))
             #expect(try await get("small", limit: 1 << 20) == "/small")
             // The configuration of an image is a layer to whoever asks, but a manifest has said how long it is.
@@ -41,7 +41,8 @@ struct DownloadSlotsTests {
             #expect(try await Flow.$current.withValue(known) { try await get("known") } == "/known")
             third.cancel()
             await #expect(throws: UpstreamFailure.cancelled) { try await third.value }
-            #expect(upstream.asked.map(\.path) == ["/first", "/small", "/known"])
+            // The long wait of the first request may have caused a probe.
+            #expect(upstream.asked.map(\.path).filter { $0 != "/" } == ["/first", "/small", "/known"])
             gate.open()
             #expect(try await first.value == "1")
             #expect(try await second.value == "/second")
