@@ -66,8 +66,8 @@ class Clusters(ChapterScenario):
         self.page.run(self.edge1.run, ZONES, 2)
         wait_until(lambda: "zone oslo" in self.edge4.run("edgenode why nginx:1.27", check=False), "edge4 knows that oslo has the image")
         self.edge4.run("podman --storage-driver vfs --root /tmp/empty pull --tls-verify=false 10.0.0.4:4890/library/nginx:1.27")
-        # The measured rates decide how much each source sends.
-        self.page.run(self.edge4.run, "Where a node fetches from", varying=["881 KiB from", "737 KiB from"])
+        # The measured rates decide how much each source sends, and the attestation follows the pull.
+        self.page.eventually(self.edge4.run, "Where a node fetches from", varying=["881 KiB from", "737 KiB from"])
 
     def replace_keys(self, serial):
         self.page.run(self.edge1.run, REMOVE, 0)
