@@ -193,7 +193,8 @@ package final class ManifestEndpoint: Sendable {
 
     /// Requests an undelivered part again. Its failure ends unless it meets an obstacle again.
     private func retry(_ part: FailedDeliveries.Part, for client: AdmittedRequest) async {
-        let (failures, repository) = (manifests.failures, client.repository)
+        let failures = manifests.failures
+        let repository = client.repository
         guard manifests.source.isAsked(repository.registry), let failure = failures.all(in: repository)[part]
         else { return }
         switch part {

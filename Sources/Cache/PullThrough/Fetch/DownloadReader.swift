@@ -151,7 +151,8 @@ package final class DownloadReader: BodyProducer {
     /// Waits until a trusted source agrees to send the rest, or else until the download has settled.
     /// - Returns: nil if the download's own state decides.
     private func avoidUntrustedBytes(in rest: Range<Int64>) async throws -> Step? {
-        let (download, clock) = (download, download.clock)
+        let download = download
+        let clock = download.clock
         let missing = (head.total ?? 0) - (download.ingest?.presentCount ?? 0)
         if !download.isLazy, missing < download.coordinator.policy.finishLimit {
             try? await download.settled.value(until: clock.now + Self.verificationWait, clock: clock)
